@@ -21,13 +21,16 @@ mod tests;
 use clap::Parser;
 use options::Options;
 use peer::Peer;
+use rusqlite::Connection;
 use server::Server;
 use std::io::{self, Write};
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{self, Path};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
-use std::{path, process, thread};
-use store::Store;
+use std::{process, thread};
+use store::{Commits, Store};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -44,25 +47,52 @@ async fn main() {
 }
 
 async fn run(options: Options) -> Result {
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let mut stop_signal = pin!(async {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    });
+    let mut stop_signal = pin!(watch_stop_signals()?);
     let listener = TcpListener::bind(&options.listen)
         .await
         .map_err(|error| format!("cannot listen on {}: {error}", options.listen))?;
     let (address, data) = (listener.local_addr()?, path::absolute(&options.data)?);
+    let Some((reader, server, mut commits)) = recover(&options, &data, &mut stop_signal).await? else {
+        return Ok(());
+    };
+    warn_about_configuration(&options, address);
+    _ = writeln!(io::stdout(), "listening on {address}, with data in {}", data.display());
+
+    let shared = server.clone();
+    thread::Builder::new()
+        .name("full-store".into())
+        .spawn(move || store::warn_while_full(&shared, reader))?;
+    let exit_code = serve(&options, &listener, &server, &mut commits, stop_signal).await;
+    // Exit without joining the threads, which a hung disk could block. All confirmed changes are durable.
+    process::exit(exit_code)
+}
+
+/// Installs the handlers for SIGTERM and SIGINT immediately, and returns a future that completes on either signal.
+fn watch_stop_signals() -> io::Result<impl Future<Output = ()>> {
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}
+
+/// Opens the store and recovers its queues, retrying while the database is locked. Also opens a connection for reading.
+/// Returns `None` if the broker is stopped while it waits.
+async fn recover(
+    options: &Options,
+    data: &Path,
+    mut stop_signal: impl Future<Output = ()> + Unpin,
+) -> Result<Option<(Connection, Arc<Server>, Commits)>> {
     let mut lock_waits = log::Throttled::default();
     let open = || {
-        let store = Store::open(&options)?;
+        let store = Store::open(options)?;
         Result::Ok((store.open_reader()?, Server::open(options.clone(), store)?))
     };
-    let (reader, (server, mut commits)) = loop {
+    loop {
         match open() {
-            Ok(opened) => break opened,
+            Ok((reader, (server, commits))) => return Ok(Some((reader, server, commits))),
             Err(error) if store::is_busy(&*error) => {
                 lock_waits.warn(format_args!("recovery has to wait: {error}"))
             }
@@ -77,9 +107,12 @@ async fn run(options: Options) -> Result {
         }
         tokio::select! {
             () = sleep(Duration::from_millis(100)) => {}
-            () = &mut stop_signal => return Ok(()),
+            () = &mut stop_signal => return Ok(None),
         }
-    };
+    }
+}
+
+fn warn_about_configuration(options: &Options, address: SocketAddr) {
     if address.ip() != Ipv4Addr::LOCALHOST && address.ip() != Ipv6Addr::LOCALHOST {
         log::write(format_args!(
             "warning: this broker is an example without authentication, so anyone who can reach {address} can read \
@@ -94,23 +127,27 @@ async fn run(options: Options) -> Result {
             (2 * max_message_bytes).div_ceil(1 << 20)
         ));
     }
-    _ = writeln!(io::stdout(), "listening on {address}, with data in {}", data.display());
+}
 
+/// Serves clients until the stop signal or a fatal error, then shuts the server down and returns the exit code.
+async fn serve(
+    options: &Options,
+    listener: &TcpListener,
+    server: &Arc<Server>,
+    commits: &mut Commits,
+    stop_signal: impl Future<Output = ()>,
+) -> i32 {
     let accept = async || {
         let (socket, _) = listener.accept().await?;
         socket.set_nodelay(true)?;
         let peer = Peer::watch(&socket, Duration::from_secs(options.unreachable_timeout))?;
         Ok((socket, peer))
     };
-    let shared = server.clone();
-    thread::Builder::new()
-        .name("full-store".into())
-        .spawn(move || store::warn_while_full(&shared, reader))?;
-    let mut status_line = status::StatusLine::new(&server);
+    let mut status_line = status::StatusLine::new(server);
     let log_status = async {
         loop {
             sleep(Duration::from_secs(options.status_interval.max(1).into())).await;
-            status_line.log(&server);
+            status_line.log(server);
         }
     };
     let serve_until_signal = async {
@@ -123,15 +160,14 @@ async fn run(options: Options) -> Result {
     };
     let result = tokio::select! {
         () = serve_until_signal => Ok(()),
-        result = server.dispatch(&mut commits) => result,
+        result = server.dispatch(commits) => result,
     };
     match &result {
-        Ok(()) => status_line.log(&server),
+        Ok(()) => status_line.log(server),
         Err(error) => {
             log::write(format_args!("error: {error}"));
             server.abort(error.to_string()).await;
         }
     }
-    // Exit without joining the threads, which a hung disk could block. All confirmed changes are durable.
-    process::exit(result.is_err().into())
+    result.is_err().into()
 }
