@@ -11,7 +11,7 @@ echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
         cargo clippy --lib --profile test --locked --quiet -- -D warnings
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
-echo "shell scripts" && shellcheck -x scripts/*.sh benches/{.,history,stomp}/*.sh .ci/run
+echo "shell scripts" && shellcheck -x scripts/{.,compat}/*.sh benches/{.,history,stomp}/*.sh .ci/run
 if command -v actionlint >/dev/null; then
     echo "workflows" && actionlint
 else
