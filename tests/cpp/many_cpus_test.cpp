@@ -120,7 +120,9 @@ void taking_turns_is_no_contention() {
 int main(int /*count*/, char** arguments) {
     if (CACHES_CPU_NUMBER) return std::puts("SKIPPED: one thread cannot simulate many CPUs on aarch64") < 0;
     play_cpus(arguments, [] { return cpu; });
-    std::puts("SIMULATION: cache-line transfers per 1,000 calls; one atomic number has 985 on 64 CPUs");
+    // Every call writes an atomic counter, so its cache line moves unless the same CPU has made the previous call.
+    std::printf("CALCULATED: an atomic counter has %.0f cache-line transfers per 1,000 calls on 64 CPUs\n", 1000.0 * 63 / 64);
+    std::puts("SIMULATION: the tracker's cache-line transfers per 1,000 calls");
     std::puts(" CPUs  limit MiB  message KiB  messages/CPU  increase  reserve  is_below  percent  from a timer");
     // In rising order, since the library remembers the CPUs that it has seen.
     for (const Row& row :
