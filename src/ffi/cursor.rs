@@ -212,11 +212,8 @@ pub unsafe extern "C" fn qc_cursor_committed(cursor: *mut qc_cursor, sequence: u
 /// instead, or the producer's later messages overtake this one.
 ///
 /// The queue never delivers the message, even if the store still has its row. Delete that row anyway, because a restart
-/// or a recreated queue would recover it. The queue remembers each run of consecutive aborted messages in about 16
-/// bytes, until consumers have passed it. In two cases, a read can deliver the message until its row is deleted: if
-/// that allocation fails, which is not an error, or if you remove a later committed message while the queue has 4,096
-/// runs with higher sequence numbers. Removals forget the lowest-numbered runs, so that a queue whose messages expire
-/// unread stays bounded. Deleting the row before this call is always safe.
+/// or a recreated queue would recover it. The queue can also forget the message, and then deliver its row, in the two
+/// cases that qc_group_aborted() describes. Deleting the row before this call is always safe.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_aborted(cursor: *mut qc_cursor, sequence: u64) -> qc_status {
     // SAFETY: as the caller promises.
@@ -372,8 +369,7 @@ pub unsafe extern "C" fn qc_cursor_remove(cursor: *mut qc_cursor, sequence: u64)
 ///
 /// The queue never delivers a purged message, however long its row stays in the store, unless the broker restarts or
 /// recreates the queue. It remembers those behind an uncommitted write like a run of aborted messages. Until their rows
-/// are deleted, a read can still deliver them if that allocation fails, which is not an error, or if you remove a later
-/// committed message while the queue has 4,096 runs with higher sequence numbers.
+/// are deleted, a read can still deliver them in the two cases that qc_group_aborted() describes.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_cursor_clear(cursor: *mut qc_cursor) -> qc_status {
     // SAFETY: as the caller promises.

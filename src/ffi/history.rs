@@ -18,8 +18,8 @@ pub struct qc_key {
     pub bytes: [u8; 16],
 }
 
-/// A live message. 0 is none. The entry of an erased message is not found: its number comes again only after
-/// 2^32 chunks, of usually 64 to 1,024 messages each.
+/// Identifies a live message; 0 means none. Once the message is erased, calls no longer find its entry. The number is
+/// reused only after the history has allocated 2^32 more blocks, which usually hold 64 to 1,024 messages each.
 pub type qc_entry = u64;
 
 /// Options of a history. 0 is the default of all of them.
@@ -392,11 +392,13 @@ pub unsafe extern "C" fn qc_history_get(
     }
 }
 
-/// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0;
-/// *count = 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
-/// New messages come too, so under traffic the end may never be reached. To end a snapshot, add live and remembered of
-/// qc_history_get_stats() before the first call, and stop after so many records: all that were there then come first.
-/// But qc_history_readmit() and qc_history_restore() can insert a remembered key anew, at the end: do not call them meanwhile.
+/// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0; *count =
+/// 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
+///
+/// The scan also returns messages that are inserted meanwhile, so under traffic it may never end. To take a snapshot,
+/// add up live and remembered from qc_history_get_stats() before the first call, and stop after that many records,
+/// because the messages that existed then come first. Do not call qc_history_readmit() or qc_history_restore() during
+/// the scan, since they can move a remembered key to the end.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_scan(
     history: *mut qc_history,

@@ -74,6 +74,19 @@ pub extern "C" fn qc_read_cause_name(cause: c_int) -> *const c_char {
 /// have been removed, and never decrease. They add up to qc_group_stats.fetches, minus the reads that are in progress
 /// or whose queue was removed before they completed.
 ///
+/// A store does not say why it stops, so the cause of a page with room to spare is an estimate. A queue counts its
+/// first such page as the end of the backlog or as not cached. The next page reveals the real cause, and the queue
+/// assumes that cause the next time. The estimate is least reliable in three cases.
+///
+/// A store that stops early is often missed if message sizes vary widely. It is always missed by a queue that only
+/// rereads requeued messages, has every page evicted, or loses the head of its backlog to expiry before every read.
+///
+/// If the last rows of a backlog were deleted, its final page can count as QC_READ_CAUSE_QUOTA, QC_READ_CAUSE_MEMORY or
+/// QC_READ_CAUSE_QUEUE_LIMIT.
+///
+/// A correct store can count as QC_READ_CAUSE_STORE_STOPPED if you delete the large message that ended a page, and call
+/// qc_group_remove_message() only after the next read.
+///
 /// count must not be NULL. The call fails with QC_ERR_INVALID if qc_read_cause_name() returns NULL for the cause.
 ///
 /// It runs no callbacks. Any thread may call it at any time, even from a callback; see qc_group for the common errors.

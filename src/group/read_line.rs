@@ -193,8 +193,8 @@ impl ReadLine {
 impl<S: Store> Group<S> {
     /// Limits how many store reads the group has in progress at once. The default of 0 means no limit.
     ///
-    /// Choose about four times the number of connections that the store has for reading. You can change the limit at
-    /// any time, and reads in progress are not affected.
+    /// Choose about four times the number of connections that the store has for reading, or half of that if the memory
+    /// limit is below 64 MiB. You can change the read limit at any time, and reads in progress are not affected.
     ///
     /// Without a limit, thousands of backlogs reserve memory for reads that only wait for a connection, and pages
     /// shrink. With one, further queues wait in FIFO order without reserving a page, and

@@ -58,9 +58,9 @@ pub struct DetailedGroupStats {
     /// The total number of catch-up reads, which load a short backlog after `open`. They are included in `fetches`.
     ///
     /// Such pages are short because the backlog was, so subtract them from `fetches` when you look for short pages. A
-    /// queue's first one or two successful reads count if the first has loaded all messages given to `open`, and
-    /// together they leave no backlog. They do not count if that range was too wide and the second read finds a new
-    /// message.
+    /// queue's first successful read counts if it loads all messages given to `open` and leaves no backlog. If it loads
+    /// them all but a second read is needed to finish the backlog, both count. The exception is a range that was too
+    /// wide: if the second read then finds a new message, neither counts.
     pub catch_up_fetches: u64,
     /// The total number of messages that the reads in `catch_up_fetches` have loaded. They are included in `loaded`.
     pub catch_up_loaded: u64,

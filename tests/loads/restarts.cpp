@@ -8,7 +8,7 @@ namespace {
 
 double ratio(Count count, Count base) { return static_cast<double>(count) / static_cast<double>(base); }
 
-// In 0.2.8, unsent bodies filled the memory and shortened the pages.
+// Without pacing and a limit on unsent bytes, unsent bodies fill the memory and shorten the pages.
 TEST_CASE("beats_the_setup_of_0_2_8") {
     const DeliveryRules of_0_2_8{UINT64_MAX, false};
     const Count seeds = seed_count(200);

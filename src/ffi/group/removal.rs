@@ -60,8 +60,7 @@ pub unsafe extern "C" fn qc_group_remove_in_flight(
 ///
 /// The queue never delivers a purged message, however long its row stays in the store, unless the broker restarts or
 /// recreates the queue. It remembers those behind an uncommitted write like a run of aborted messages. Until their rows
-/// are deleted, a read can still deliver them if that allocation fails, which is not an error, or if you remove a later
-/// committed message while the queue has 4,096 runs with higher sequence numbers.
+/// are deleted, a read can still deliver them in the two cases that qc_group_aborted() describes.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
 /// for that rule and the common errors.
