@@ -32,7 +32,6 @@ class Deduplication {
         return queuecore::key_from_bytes(buffer_, secret_);
     }
 
-    // [check]
     Original original_of(const std::optional<qc_key>& key) const {
         const qc_presence presence = key ? history_.find(*key, Clock::now()).before : QC_ABSENT;
         return presence == QC_ABSENT ? Original::none : presence == QC_LIVE ? Original::pending : Original::stored;
@@ -56,7 +55,6 @@ class Deduplication {
 
     /// Inserts alone would reclaim the memory of a burst too slowly.
     void on_timer() { history_.gc(Clock::now(), 1000); }
-    // [check]
 
     /// For a message that has to wait, because that can outlast the window. The flag becomes true when another copy
     /// has been stored. It must not outlive this object.
