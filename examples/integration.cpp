@@ -12,6 +12,7 @@ struct Broker {
     static Limits small_limits() {
         Limits limits;
         limits.memory = 1'000'000;
+        limits.message_bytes = 10'000;
         limits.unsent_bytes = limits.memory / 8 / 2; // for two connections
         limits.max_reads = 2 * limits.read_workers;
         return limits;

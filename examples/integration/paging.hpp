@@ -20,9 +20,10 @@ namespace integration {
 // [state]
 struct Limits {
     std::uint64_t memory = 1 << 30, write_budget = 8 << 20, disk = 100ULL << 30; // in bytes
+    std::uint64_t message_bytes = 1 << 20;                                       // well below half of the memory
     std::uint64_t unsent_bytes = 256 << 10;                                      // per connection
     std::uint64_t send_timeout_ticks = 3'000;                                    // 30 s, with a tick every 10 ms
-    std::size_t pending_deletes = 10'000;                                        // per queue, and at least 1
+    std::size_t pending_deletes = 10'000;                                        // of all queues
     std::size_t read_workers = 4, max_reads = 16;
     std::chrono::milliseconds read_timeout{10'000};
 };
@@ -73,7 +74,7 @@ class Paging {
     std::unordered_map<Connection, std::pair<Queue*, Turn>> subscriptions_;
     std::list<Publish> waiting_; // one message of each paused producer
     std::deque<Queue*> due_;     // queues whose consumers may have gained credit
-    std::uint64_t ticks_ = 0;
+    std::uint64_t ticks_ = 0, pending_deletes_ = 0;
 
   public:
     // [state]
@@ -126,6 +127,7 @@ class Paging {
 
     // [backpressure]
     void on_publish(Connection producer, Queue& queue, const Body& body) {
+        if (body->size() > limits_.message_bytes) return sockets_.close(producer);
         if (waiting_.empty() && try_admit(size_of(body))) return accept({producer, &queue, body});
         waiting_.push_back({producer, &queue, body});
         sockets_.pause_publishes(producer, true);
@@ -156,9 +158,11 @@ class Paging {
         }
         group_.ack(queue->id, sequence);
         queue->pending_deletes += 1;
+        pending_deletes_ += 1;
         store_.erase(queue->name, sequence, [this, queue = queue, size = message.mapped()] {
             disk_.decrease(size);
-            if (queue->pending_deletes-- == limits_.pending_deletes) make_due(*queue);
+            pending_deletes_ -= 1;
+            if (--queue->pending_deletes == 0) make_due(*queue);
         });
     }
     // [acknowledge]
@@ -229,7 +233,7 @@ class Paging {
 
     // [deliver]
     void deliver(Queue& queue) {
-        if (queue.pending_deletes >= limits_.pending_deletes) return;
+        if (pending_deletes_ >= limits_.pending_deletes && queue.pending_deletes > 0) return;
         const bool is_paced = memory_.is_under_pressure(70);
         std::deque<Turn> turns;
         std::size_t credit = 0;

@@ -43,7 +43,7 @@ struct Sockets { // ignores calls for a closed connection
     virtual void write(Connection, Sequence, Body, bool is_redelivered, std::function<void()> done) = 0;
     virtual void confirm(Connection, bool is_stored) = 0; // answers the connection's oldest unconfirmed publish
     virtual void pause_publishes(Connection, bool is_paused) = 0;
-    virtual void close(Connection) = 0; // discards the queued writes
+    virtual void close(Connection) = 0; // discards its queued writes and buffered publishes
 };
 // [interfaces]
 

@@ -24,6 +24,7 @@ Body body_of(std::size_t number) {
 Limits room_for(std::uint64_t messages) {
     Limits limits;
     limits.memory = messages * message_bytes;
+    limits.message_bytes = message_bytes;
     limits.unsent_bytes = 0; // one unsent message
     return limits;
 }
@@ -278,13 +279,26 @@ TEST_CASE("deletes_do_not_accumulate_while_the_store_is_stalled") {
     limits.pending_deletes = 10;
     Rig rig(store, limits);
     Queue& queue = rig.add_filled("a", 100);
+    Queue& other = rig.add_filled("b", 100);
     rig.paging.on_subscribe(1, queue, 4);
+    rig.paging.on_subscribe(2, other, 4);
     for (int i = 0; i < 20; ++i) {
         rig.paging.before_sleep();
         for (const auto& write : rig.sockets.receive(1)) rig.acknowledge(1, {write.sequence});
+        for (const auto& write : rig.sockets.receive(2)) rig.acknowledge(2, {write.sequence});
     }
-    CHECK_EQUAL(queue.pending_deletes, 12);
-    CHECK_EQUAL(rig.receive(1, 1).front(), 13);
+    CHECK_EQUAL(queue.pending_deletes, 8);
+    CHECK_EQUAL(other.pending_deletes, 8);
+    CHECK_EQUAL(rig.receive(1, 1).front(), 9);
+}
+
+TEST_CASE("a_message_that_could_block_its_queue_is_not_stored") {
+    FaultyStore store;
+    Rig rig(store, room_for(20));
+    rig.paging.on_publish(producer, rig.add("a"), std::make_shared<std::string>(20 * message_bytes, 'x'));
+    rig.step();
+    CHECK_EQUAL(store.recover("a").messages, 0);
+    CHECK(rig.sockets.clients[producer].is_closed);
 }
 
 TEST_CASE("a_hung_query_is_cancelled_and_retried") {
