@@ -23,7 +23,7 @@ import unittest
 from collections.abc import Sequence
 from pathlib import Path
 from types import FrameType
-from typing import IO
+from typing import IO, Any
 
 from client import KIB, MIB, TIMEOUT, Client, in_background, new_queue, number_of
 
@@ -208,6 +208,11 @@ class BrokerTest(unittest.TestCase):
             for broker in self._brokers:
                 print(f"\nThe broker's standard error in {self.id()}:\n{broker.stderr or '(empty)'}", file=sys.stderr)
         return result
+
+    def subTest(self, *message: Any, **parameters: Any) -> contextlib.AbstractContextManager[None]:
+        """Restarts the timeout, because a test with hundreds of subtests can take longer without hanging."""
+        signal.setitimer(signal.ITIMER_REAL, TEST_TIMEOUT, 5)
+        return super().subTest(*message, **parameters)
 
     def new_broker(self, *arguments: str, memory: int = 8 * MIB, disk: int = 1024 * MIB) -> Broker:
         """Returns a broker that has not been started, and that is closed when the test ends."""

@@ -7,12 +7,10 @@ import dataclasses
 import functools
 import os
 import random
-import signal
 import subprocess
 import sys
 from pathlib import Path
 
-from broker import TEST_TIMEOUT
 from brokers import KINDS, StoreBroker, StoreTest
 from client import TIMEOUT, number_of
 from disk import Disk
@@ -250,7 +248,6 @@ class CorruptLog(StoreTest):
     def test_salvage_keeps_what_the_file_has_and_invents_nothing(self) -> None:
         """Each seed checkpoints a part of the log, and then damages it. Large messages reuse each other's pages."""
         for seed in range(int(os.environ.get("SEEDS", 25))):
-            signal.setitimer(signal.ITIMER_REAL, TEST_TIMEOUT, 5)  # for each seed
             chance = random.Random(seed)
             sizes = chance.choice([(1000,), (30_000,), (300, 5000, 20_000, 40_000)])
             crash = crash_of(chance.choice(KINDS), 50, sizes, acknowledges=True)
