@@ -2,12 +2,14 @@
 // happens to the files under DISK_ROOT in DISK_TRACE. disk.py replays that record, so no real flush is needed.
 //
 // Invariant: a call and its record happen under the trace's lock, which disk.py also takes in order to kill the broker.
-// So the record always matches the files.
+// So the record always matches the files. The broker's threads share that lock through one descriptor, so they also take
+// a mutex. Otherwise, one thread could release the lock during another's call.
 #define _GNU_SOURCE // NOLINT(bugprone-reserved-identifier)
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -32,6 +34,7 @@ struct Control {
 
 static const char* root;
 static int trace;
+static pthread_mutex_t trace_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct Control healthy = {.free_bytes = INT64_MAX / 2};
 static volatile struct Control* control = &healthy;
 
@@ -57,6 +60,7 @@ static bool enter_path(struct File* file, const char* path) {
     if (suffix == NULL) suffix = "";
     if (strcmp(suffix, ".db-shm") == 0) return false;
     file->target = strcmp(suffix, ".db") == 0 ? DATABASE : strcmp(suffix, ".db-wal") == 0 ? LOG : OTHER;
+    pthread_mutex_lock(&trace_mutex);
     flock(trace, LOCK_EX);
     stat(file->path, &file->status);
     return true;
@@ -70,6 +74,7 @@ static bool enter(struct File* file, int descriptor) {
 
 static int leave(int error) {
     flock(trace, LOCK_UN);
+    pthread_mutex_unlock(&trace_mutex);
     if (error == 0) return 0;
     errno = error;
     return -1;
@@ -147,9 +152,9 @@ int posix_fallocate64(int descriptor, off_t offset, off_t size) {
 
 int unlink(const char* path) {
     struct File file;
-    const bool is_modelled = enter_path(&file, path);
+    if (!enter_path(&file, path)) return (int)syscall(SYS_unlinkat, AT_FDCWD, path, 0);
     const int error = syscall(SYS_unlinkat, AT_FDCWD, path, 0) == 0 ? 0 : errno;
-    if (is_modelled && error == 0 && file.status.st_nlink == 1) {
+    if (error == 0 && file.status.st_nlink == 1) {
         allocate(&file, 0);
         record(DELETED, &file, 0, "", 0); // a new file may get the same inode
     }
