@@ -38,6 +38,9 @@ for part in "$@"; do
         if grep -qs bookworm /etc/os-release; then boost=libboost1.81-dev; fi
         has_header boost/unordered/unordered_flat_map.hpp || missing+=("$boost")
         ;;
+    mutants)
+        command -v pkill >/dev/null || missing+=(procps)
+        ;;
     lint)
         command -v shellcheck >/dev/null || missing+=(shellcheck)
         command -v mypy >/dev/null || missing+=(mypy)

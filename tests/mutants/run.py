@@ -6,6 +6,7 @@ is worse off.
 It needs the program that `make test-trace` builds.
 """
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,7 @@ TOP = Path(__file__).resolve().parents[2]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", TOP / "target")).resolve()
 COPY = TARGET / "mutants"
 DIGESTS = "tests/trace/group_digests.txt"
+FAILURE = re.compile(rb"--- FAILED$|: ERROR: ")  # as printed by `cargo test --quiet` and by doctest
 
 BUILD = "cargo build --profile test --locked --quiet && scripts/link-soname.sh target/debug"
 QUICK_TESTS = {
@@ -52,8 +54,15 @@ TESTS_OF_FILE = {
 
 
 def passes(command: str) -> bool:
+    """Stops at the first failed test, because the remaining ones often hang until their timeout."""
     environment = {**os.environ, "CARGO_TARGET_DIR": str(COPY / "target")}
-    return subprocess.run(command, shell=True, cwd=COPY, env=environment, capture_output=True).returncode == 0
+    with subprocess.Popen(command, shell=True, cwd=COPY, env=environment, start_new_session=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+        assert process.stdout
+        try:
+            return not any(map(FAILURE.search, process.stdout)) and process.wait() == 0
+        finally:  # `timeout` starts a process group of its own, so end the whole session
+            subprocess.run(["pkill", "-KILL", "--session", str(process.pid)])
 
 
 def first_failing_test(tests: dict[str, str]) -> str | None:
