@@ -392,8 +392,8 @@ pub unsafe extern "C" fn qc_history_get(
     }
 }
 
-/// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0; *count =
-/// 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
+/// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0.
+/// A *count of 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
 ///
 /// The scan also returns messages that are inserted meanwhile, so under traffic it may never end. To take a snapshot,
 /// add up live and remembered from qc_history_get_stats() before the first call, and stop after that many records,
