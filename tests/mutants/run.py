@@ -8,6 +8,7 @@ It needs the program that `make test-trace` builds.
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -85,6 +86,8 @@ def try_mutant(line: str, tests: dict[str, str]) -> str | None:
 
 
 def main() -> int:
+    for stop in (signal.SIGTERM, signal.SIGHUP):  # exit through the cleanup in passes(), which stops the running test
+        signal.signal(stop, signal.default_int_handler)
     mutants = [
         (line, tests)
         for name, tests in TESTS_OF_FILE.items()
