@@ -15,6 +15,7 @@ struct Broker {
         limits.message_bytes = 10'000;
         limits.unsent_bytes = limits.memory / 8 / 2; // for two connections
         limits.max_reads = 2 * limits.read_workers;
+        limits.page_bytes = limits.memory / 4 / limits.max_reads;
         return limits;
     }
 
@@ -44,7 +45,7 @@ void publish(MemoryStore& store) {
     std::size_t published = 0;
     broker.run([&] {
         for (; published < messages && !client.is_paused; ++published) {
-            broker.paging.on_publish(producer, broker.orders, std::make_shared<std::string>(1'000, 'x'));
+            broker.paging.on_publish(producer, published, broker.orders, std::make_shared<std::string>(1'000, 'x'));
         }
         return client.confirms.size() < messages;
     });

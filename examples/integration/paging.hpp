@@ -21,9 +21,11 @@ namespace integration {
 struct Limits {
     std::uint64_t memory = 1 << 30, write_budget = 8 << 20, disk = 100ULL << 30; // in bytes
     std::uint64_t message_bytes = 1 << 20;                                       // well below half of the memory
+    std::uint64_t page_bytes = 1 << 20;                                          // at most memory / 4 / max_reads
     std::uint64_t unsent_bytes = 256 << 10;                                      // per connection
     std::uint64_t send_timeout_ticks = 3'000;                                    // 30 s, with a tick every 10 ms
     std::size_t pending_deletes = 10'000;                                        // of all queues
+    std::size_t prefetch = 1'000;                                                // per consumer
     std::size_t read_workers = 4, max_reads = 16;
     std::chrono::milliseconds read_timeout{10'000};
 };
@@ -58,6 +60,7 @@ struct Queue {
 class Paging {
     struct Publish {
         Connection producer;
+        PublishId id;
         Queue* queue;
         Body body;
     };
@@ -96,7 +99,9 @@ class Paging {
 
     Queue& add_queue(const std::string& name, const Stored& stored) { // pass {} for a new queue
         const auto queue = std::make_shared<Queue>(Queue{store_, name, queuecore::owning::ReadPool::Reader(pool_)});
-        queue->id = group_.add_queue(queue);
+        qc_queue_options options{};
+        options.page_bytes = limits_.page_bytes;
+        queue->id = group_.add_queue(queue, options);
         queue->last_sequence = queue->last_recovered = stored.highest_ever;
         if (stored.messages > 0) group_.open(queue->id, stored.oldest, stored.highest_ever);
         disk_.increase(stored.body_bytes + stored.messages * overhead);
@@ -126,18 +131,18 @@ class Paging {
     // [loop]
 
     // [backpressure]
-    void on_publish(Connection producer, Queue& queue, const Body& body) {
-        if (body->size() > limits_.message_bytes) return sockets_.close(producer);
-        if (waiting_.empty() && try_admit(size_of(body))) return accept({producer, &queue, body});
-        waiting_.push_back({producer, &queue, body});
+    void on_publish(Connection producer, PublishId id, Queue& queue, const Body& body) {
+        if (body->size() > limits_.message_bytes) return sockets_.confirm(producer, id, false);
+        if (waiting_.empty() && try_admit(size_of(body))) return accept({producer, id, &queue, body});
+        waiting_.push_back({producer, id, &queue, body});
         sockets_.pause_publishes(producer, true);
     }
     // [backpressure]
 
     // [deliver]
     void on_subscribe(Connection connection, Queue& queue, std::size_t prefetch) {
-        if (subscriptions_.count(connection) > 0) return sockets_.close(connection);
-        if (prefetch == 0 || prefetch > 1'000) prefetch = 1'000;
+        if (subscriptions_.count(connection) > 0 || prefetch > limits_.prefetch) return sockets_.close(connection);
+        if (prefetch == 0) prefetch = limits_.prefetch;
         subscriptions_[connection] = {&queue, queue.consumers.insert(queue.consumers.end(), {connection, prefetch})};
         make_due(queue);
     }
@@ -220,12 +225,12 @@ class Paging {
         const Sequence sequence = ++queue.last_sequence;
         const std::uint64_t size = size_of(publish.body);
         group_.push(queue.id, sequence, size, publish.body, queuecore::owning::Write::uncommitted);
-        const auto done = [this, id = queue.id, sequence, size, producer = publish.producer](bool is_stored) {
-            if (is_stored) group_.committed(id, sequence);
-            else group_.aborted(id, sequence);
+        const auto done = [this, &queue, sequence, size, producer = publish.producer, id = publish.id](bool is_stored) {
+            if (is_stored) group_.committed(queue.id, sequence);
+            else group_.aborted(queue.id, sequence);
             write_budget_.decrease(size);
             if (!is_stored) disk_.decrease(size);
-            sockets_.confirm(producer, is_stored);
+            sockets_.confirm(producer, id, is_stored);
         };
         store_.insert(queue.name, sequence, publish.body, done);
     }

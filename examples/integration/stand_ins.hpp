@@ -111,14 +111,16 @@ struct MemorySockets : Sockets {
     };
     struct Client {
         std::vector<Write> unsent;
-        std::vector<bool> confirms;
+        std::map<PublishId, bool> confirms;
         bool is_paused = false, is_closed = false;
     };
 
     void write(Connection to, Sequence sequence, Body body, bool is_redelivered, std::function<void()> done) override {
         if (!clients[to].is_closed) clients[to].unsent.push_back({sequence, body, is_redelivered, done});
     }
-    void confirm(Connection to, bool is_stored) override { clients[to].confirms.push_back(is_stored); }
+    void confirm(Connection to, PublishId id, bool is_stored) override {
+        if (!clients[to].is_closed) clients[to].confirms[id] = is_stored;
+    }
     void pause_publishes(Connection connection, bool is_paused) override { clients[connection].is_paused = is_paused; }
     void close(Connection connection) override {
         clients[connection].unsent.clear();

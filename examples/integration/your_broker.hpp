@@ -21,6 +21,7 @@ inline std::uint64_t size_of(const Body& body) { return body->size() + overhead;
 
 // [interfaces]
 using Connection = std::uint64_t; // your number for a connection, which you never reuse
+using PublishId = std::uint64_t;  // identifies a publish within its connection
 using Sequence = std::uint64_t;
 
 struct Dispatcher {
@@ -41,7 +42,7 @@ struct Store {
 struct Sockets { // ignores calls for a closed connection
     virtual ~Sockets() = default;
     virtual void write(Connection, Sequence, Body, bool is_redelivered, std::function<void()> done) = 0;
-    virtual void confirm(Connection, bool is_stored) = 0; // answers the connection's oldest unconfirmed publish
+    virtual void confirm(Connection, PublishId, bool is_stored) = 0;
     virtual void pause_publishes(Connection, bool is_paused) = 0;
     virtual void close(Connection) = 0; // discards its queued writes and buffered publishes
 };

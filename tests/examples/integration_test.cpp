@@ -37,6 +37,7 @@ struct FaultyStore : MemoryStore {
     void select(std::size_t worker, const std::string& queue, Page& page) override {
         struct DriverError {}; // not every database client derives its errors from std::exception
         const int number = ++selects;
+        largest_page = std::max(largest_page.load(), page.max_bytes()); // exact with one queue
         if (has_faults && number % 10 == 5) throw DriverError{};
         if (has_faults && number % 10 == 0) throw std::runtime_error("the query failed");
         while (is_hung) std::this_thread::yield();
@@ -47,6 +48,7 @@ struct FaultyStore : MemoryStore {
     bool has_faults = false;
     int inserts = 0;
     std::atomic<int> selects{0};
+    std::atomic<std::uint64_t> largest_page{0};
     std::atomic<bool> is_hung{false};
 };
 
@@ -59,7 +61,7 @@ struct Rig : Dispatcher {
     Queue& add(const std::string& name) { return paging.add_queue(name, store.recover(name)); }
     Queue& add_filled(const std::string& name, std::size_t messages) {
         Queue& queue = add(name);
-        for (std::size_t i = 0; i < messages; ++i) paging.on_publish(producer, queue, body_of(i));
+        for (std::size_t i = 0; i < messages; ++i) paging.on_publish(producer, i, queue, body_of(i));
         store.drain();
         return queue;
     }
@@ -106,14 +108,14 @@ struct Clients {
     void subscribe(Rig& rig, std::size_t i) { rig.paging.on_subscribe(consumers[i] = ++connections, *queues[i / 2], 1 + random() % 8); }
     void publish(Rig& rig) {
         for (int i = 0; i < 10 && !rig.sockets.clients[producer].is_paused; ++i) {
-            unconfirmed.push_back(++published);
-            rig.paging.on_publish(producer, *queues[random() % queues.size()], body_of(published));
+            unconfirmed.insert(++published);
+            rig.paging.on_publish(producer, published, *queues[random() % queues.size()], body_of(published));
         }
     }
     void consume(Rig& rig) {
-        for (const bool is_stored : std::exchange(rig.sockets.clients[producer].confirms, {})) {
-            (is_stored ? owed : rejected).insert(unconfirmed.front());
-            unconfirmed.pop_front();
+        for (const auto& [number, is_stored] : std::exchange(rig.sockets.clients[producer].confirms, {})) {
+            CHECK_EQUAL(unconfirmed.erase(number), 1);
+            (is_stored ? owed : rejected).insert(number);
         }
         for (std::size_t i = 0; i < consumers.size(); ++i) {
             if (random() % 50 == 0) {
@@ -137,8 +139,7 @@ struct Clients {
     std::vector<Connection> consumers;
     Connection connections = 0;
     std::size_t published = 0;
-    std::deque<std::size_t> unconfirmed;
-    std::set<std::size_t> owed, rejected, seen;
+    std::set<std::size_t> unconfirmed, owed, rejected, seen;
 };
 
 void run_with_a_crash(unsigned seed, std::uint64_t room, bool has_faults) {
@@ -234,7 +235,7 @@ TEST_CASE("a_slow_socket_at_a_full_broker_gets_no_more_messages_but_stays_open")
     Queue& queue = rig.add_filled("a", 60);
     rig.paging.on_subscribe(1, queue, 0);
     rig.step();
-    for (std::size_t i = 0; i < 100; ++i) rig.paging.on_publish(producer, queue, body_of(i));
+    for (std::size_t i = 0; i < 100; ++i) rig.paging.on_publish(producer, i, queue, body_of(i));
     const auto& writes = rig.sockets.clients[1].unsent;
     for (std::size_t tick = 0; tick < 120; ++tick) {
         rig.step();
@@ -262,7 +263,7 @@ TEST_CASE("producers_wait_at_either_limit_and_leave_nothing_behind_when_they_dis
         limits.*limit = message_bytes;
         Rig rig(store, limits);
         Queue& queue = rig.add("a");
-        for (const Connection connection : {1, 2, 3}) rig.paging.on_publish(connection, queue, body_of(connection));
+        for (const Connection connection : {1, 2, 3}) rig.paging.on_publish(connection, 0, queue, body_of(connection));
         CHECK(rig.sockets.clients[3].is_paused);
         rig.paging.on_close(2);
         rig.paging.on_subscribe(4, queue, 1);
@@ -292,13 +293,96 @@ TEST_CASE("deletes_do_not_accumulate_while_the_store_is_stalled") {
     CHECK_EQUAL(rig.receive(1, 1).front(), 9);
 }
 
-TEST_CASE("a_message_that_could_block_its_queue_is_not_stored") {
+TEST_CASE("an_oversized_message_is_rejected_without_losing_earlier_confirms") {
     FaultyStore store;
     Rig rig(store, room_for(20));
-    rig.paging.on_publish(producer, rig.add("a"), std::make_shared<std::string>(20 * message_bytes, 'x'));
+    Queue& queue = rig.add("a");
+    rig.paging.on_publish(producer, 1, queue, body_of(1));
+    rig.paging.on_publish(producer, 2, queue, std::make_shared<std::string>(20 * message_bytes, 'x'));
     rig.step();
-    CHECK_EQUAL(store.recover("a").messages, 0);
-    CHECK(rig.sockets.clients[producer].is_closed);
+    CHECK_EQUAL(store.recover("a").messages, 1);
+    const std::map<PublishId, bool> expected{{1, true}, {2, false}};
+    CHECK(rig.sockets.clients[producer].confirms == expected);
+}
+
+TEST_CASE("a_read_reserves_no_more_than_the_page_size") {
+    FaultyStore store;
+    Rig(store, Limits{}).add_filled("a", 100);
+    Limits limits;
+    limits.page_bytes = 10 * message_bytes;
+    Rig rig(store, limits);
+    rig.paging.on_subscribe(1, rig.add("a"), 100);
+    rig.receive(1, 100);
+    CHECK_EQUAL(store.largest_page.load(), limits.page_bytes);
+}
+
+TEST_CASE("a_subscription_that_cannot_be_honoured_closes_its_connection") {
+    FaultyStore store;
+    Limits limits;
+    limits.prefetch = 5;
+    Rig rig(store, limits);
+    Queue& queue = rig.add_filled("a", 20);
+    rig.paging.on_subscribe(1, queue, 6);
+    rig.paging.on_subscribe(2, queue, 5);
+    rig.paging.on_subscribe(2, queue, 5);
+    rig.paging.on_subscribe(3, queue, 0);
+    const std::vector<Connection> refused{1, 2};
+    CHECK(rig.sockets.closed == refused);
+    rig.step();
+    CHECK_EQUAL(rig.sockets.clients[3].unsent.size(), 5);
+}
+
+TEST_CASE("competing_consumers_take_turns_across_pulls") {
+    FaultyStore store;
+    Rig rig(store, Limits{});
+    Queue& queue = rig.add("a");
+    for (const Connection connection : {1, 2}) rig.paging.on_subscribe(connection, queue, 10);
+    for (std::size_t i = 0; i < 6; ++i) {
+        rig.paging.on_publish(producer, i, queue, body_of(i));
+        rig.step();
+    }
+    CHECK_EQUAL(rig.sockets.clients[2].unsent.size(), 3);
+}
+
+TEST_CASE("a_disconnect_redelivers_to_an_idle_consumer_and_a_late_write_is_ignored") {
+    FaultyStore store;
+    Rig rig(store, Limits{});
+    Queue& queue = rig.add_filled("a", 1);
+    for (const Connection connection : {1, 2}) rig.paging.on_subscribe(connection, queue, 1);
+    rig.step();
+    rig.paging.on_close(1);
+    CHECK_EQUAL(rig.sockets.receive(1).size(), 1);
+    rig.acknowledge(2, rig.receive(2, 1));
+    rig.check_counters();
+}
+
+TEST_CASE("a_new_publish_does_not_overtake_a_waiting_one") {
+    FaultyStore store;
+    Limits limits;
+    limits.write_budget = message_bytes;
+    Rig rig(store, limits);
+    Queue& queue = rig.add("a");
+    for (const Connection connection : {1, 2}) rig.paging.on_publish(connection, 0, queue, body_of(connection));
+    store.drain(); // frees the budget, although the second producer has not been resumed yet
+    rig.paging.on_publish(3, 0, queue, body_of(3));
+    CHECK(rig.sockets.clients[3].is_paused);
+}
+
+TEST_CASE("a_restart_with_many_backlogs_reserves_memory_for_few_reads") {
+    FaultyStore store;
+    for (Connection i = 0; i < 20; ++i) Rig(store, Limits{}).add_filled(std::to_string(i), 10);
+    store.is_hung = true;
+    Limits limits;
+    limits.max_reads = 2;
+    limits.page_bytes = 5 * message_bytes;
+    Rig rig(store, limits);
+    for (Connection i = 0; i < 20; ++i) rig.paging.on_subscribe(i, rig.add(std::to_string(i)), 10);
+    const std::int64_t stored_bytes = rig.paging.counted_bytes();
+    rig.step();
+    const auto reserved_bytes = static_cast<std::uint64_t>(rig.paging.counted_bytes() - stored_bytes);
+    store.is_hung = false;
+    CHECK(reserved_bytes > 0);
+    CHECK_AT_MOST(reserved_bytes, limits.max_reads * limits.page_bytes);
 }
 
 TEST_CASE("a_hung_query_is_cancelled_and_retried") {

@@ -24,7 +24,9 @@ enum class Mistake {
     ignores_queue,
     refuses_large_row,
     omits_overhead,
-    assumes_no_gaps
+    assumes_no_gaps,
+    truncates_at_nul,
+    skips_empty_body
 };
 
 struct Database {
@@ -46,9 +48,12 @@ struct Database {
         for (const Row& row : rows) {
             if ((row.queue != queue && mistake != Mistake::ignores_queue) || row.sequence < first || row.sequence > last) continue;
             if (mistake == Mistake::assumes_no_gaps && row.sequence >= first + page.max_messages()) break;
-            const std::uint64_t bytes = mistake == Mistake::omits_overhead ? row.body->size() : size_of(row.body);
+            if (mistake == Mistake::skips_empty_body && row.body->empty()) continue;
+            const std::size_t length = mistake == Mistake::truncates_at_nul ? row.body->find('\0') : row.body->size();
+            const Body body = std::make_shared<std::string>(*row.body, 0, length);
+            const std::uint64_t bytes = mistake == Mistake::omits_overhead ? body->size() : size_of(body);
             if (mistake == Mistake::refuses_large_row && bytes > page.max_bytes()) break;
-            if (!page.add(row.sequence, bytes, row.body)) break;
+            if (!page.add(row.sequence, bytes, body)) break;
         }
     }
 
@@ -59,8 +64,9 @@ struct Database {
 // [store]
 inline bool reads_every_row(const std::function<void(int queue, Sequence, const Body&)>& insert,
                             const std::function<void(Page&)>& select_from_queue_1, std::uint64_t page_bytes) {
+    const auto body_of = [](Sequence sequence) { return sequence == 600 ? "" : '\0' + std::string(sequence, 'x'); };
     for (Sequence sequence = 12'000; sequence > 0; sequence -= 100) { // descending, to reveal a missing ORDER BY
-        insert(sequence % 3 == 0 ? 1 : 2, sequence, std::make_shared<std::string>(sequence, 'x'));
+        insert(sequence % 3 == 0 ? 1 : 2, sequence, std::make_shared<std::string>(body_of(sequence)));
     }
     struct TestQueue {
         std::function<void(Page&)> read;
@@ -74,9 +80,9 @@ inline bool reads_every_row(const std::function<void(int queue, Sequence, const 
     bool is_correct = true;
     const auto check = [&](const queuecore::owning::Delivery<Body>& message) {
         expected += 300;
-        is_correct &= message.sequence == expected && *message.body == std::string(expected, 'x');
+        is_correct &= message.sequence == expected && *message.body == body_of(expected);
         is_correct &= message.size_bytes == size_of(message.body); // the size that you pass to push
-        is_correct &= message.size_bytes >= expected + QC_MESSAGE_OVERHEAD_BYTES;
+        is_correct &= message.size_bytes >= message.body->size() + QC_MESSAGE_OVERHEAD_BYTES;
     };
     while (group.pull(queue, 100, check) > 0) {} // throws if a page is out of order
     return is_correct && expected == 12'000;
@@ -106,6 +112,8 @@ inline void only_a_correct_store_passes() {
     CHECK(!passes(Mistake::refuses_large_row));
     CHECK(!passes(Mistake::omits_overhead));
     CHECK(!passes(Mistake::assumes_no_gaps));
+    CHECK(!passes(Mistake::truncates_at_nul));
+    CHECK(!passes(Mistake::skips_empty_body));
 }
 
 } // namespace store_test
