@@ -87,7 +87,8 @@ def try_mutant(line: str, tests: dict[str, str]) -> str | None:
 
 def main() -> int:
     for stop in (signal.SIGTERM, signal.SIGHUP):  # exit through the cleanup in passes(), which stops the running test
-        signal.signal(stop, signal.default_int_handler)
+        if signal.getsignal(stop) != signal.SIG_IGN:  # as under nohup
+            signal.signal(stop, signal.default_int_handler)
     mutants = [
         (line, tests)
         for name, tests in TESTS_OF_FILE.items()
