@@ -1,4 +1,4 @@
-// Tests the paging guide's program as the guide's "Test your broker" advises, and each of its limits.
+// Tests the paging guide's program as the guide's "Test your broker" advises, and its limits.
 #include "../../examples/integration/stand_ins.hpp"
 #include "../cpp/manual_advice/store.hpp"
 #include "../harness/test_case.hpp"
@@ -38,6 +38,7 @@ struct FaultyStore : MemoryStore {
         struct DriverError {}; // not every database client derives its errors from std::exception
         const int number = ++selects;
         largest_page = std::max(largest_page.load(), page.max_bytes()); // exact with one queue
+        longest_page = std::max<std::uint64_t>(longest_page, page.max_messages());
         if (has_faults && number % 10 == 5) throw DriverError{};
         if (has_faults && number % 10 == 0) throw std::runtime_error("the query failed");
         while (is_hung) std::this_thread::yield();
@@ -48,7 +49,7 @@ struct FaultyStore : MemoryStore {
     bool has_faults = false;
     int inserts = 0;
     std::atomic<int> selects{0};
-    std::atomic<std::uint64_t> largest_page{0};
+    std::atomic<std::uint64_t> largest_page{0}, longest_page{0};
     std::atomic<bool> is_hung{false};
 };
 
@@ -310,10 +311,12 @@ TEST_CASE("a_read_reserves_no_more_than_the_page_size") {
     Rig(store, Limits{}).add_filled("a", 100);
     Limits limits;
     limits.page_bytes = 10 * message_bytes;
+    limits.page_messages = 20;
     Rig rig(store, limits);
     rig.paging.on_subscribe(1, rig.add("a"), 100);
     rig.receive(1, 100);
     CHECK_EQUAL(store.largest_page.load(), limits.page_bytes);
+    CHECK_AT_MOST(store.longest_page.load(), limits.page_messages);
 }
 
 TEST_CASE("a_subscription_that_cannot_be_honoured_closes_its_connection") {
