@@ -327,6 +327,7 @@ TEST_CASE("watermark_beside_reads_that_time_out") {
     expect(wait_of(broker, broker.memory, Call::notify_below, 60, 10 * second));
 }
 
+// Only overlapping writes need a list. If each tick freed all of those lists, every queue would allocate in every tick.
 TEST_CASE("writes_to_quiet_queues") {
     CountingAllocator allocator;
     Setup setup;
@@ -335,12 +336,16 @@ TEST_CASE("writes_to_quiet_queues") {
     broker.memory.increase(setup.limit * 80 / 100);
     const auto queues = broker.add_many(1'000, {100});
     broker.world.schedule.every(setup.tick, [&] {
-        for (Queue* queue : queues) queue->write(millisecond);
+        for (Queue* queue : queues) {
+            queue->write(millisecond);
+            queue->write(millisecond);
+        }
     });
     broker.run(200 * setup.tick);
     allocator.allocations = 0;
     broker.run(200 * setup.tick);
-    expect({allocator.allocations / 200, 100, "allocations for 1,000 writes"});
+    CHECK(allocator.allocations > 0);
+    expect({allocator.allocations / 200, 100, "allocations per tick in 1,000 queues"});
 }
 
 } // namespace
