@@ -22,7 +22,7 @@ struct Limits {
     std::uint64_t memory = 1 << 30, write_budget = 8 << 20, disk = 100ULL << 30; // in bytes
     std::uint64_t message_bytes = 1 << 20;                                       // well below half of the memory
     std::uint64_t page_bytes = 1 << 20;                                          // at most memory / 4 / max_reads
-    std::uint32_t page_messages = 200;                                           // raise both for a very busy queue
+    std::uint32_t page_messages = 200;                                           // a very busy queue needs larger pages
     std::uint64_t unsent_bytes = 256 << 10;                                      // per connection
     std::uint64_t send_timeout_ticks = 3'000;                                    // 30 s, with a tick every 10 ms
     std::size_t pending_deletes = 10'000;                                        // of all queues

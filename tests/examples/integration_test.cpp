@@ -311,12 +311,24 @@ TEST_CASE("a_read_reserves_no_more_than_the_page_size") {
     Rig(store, Limits{}).add_filled("a", 100);
     Limits limits;
     limits.page_bytes = 10 * message_bytes;
-    limits.page_messages = 20;
     Rig rig(store, limits);
     rig.paging.on_subscribe(1, rig.add("a"), 100);
     rig.receive(1, 100);
     CHECK_EQUAL(store.largest_page.load(), limits.page_bytes);
-    CHECK_AT_MOST(store.longest_page.load(), limits.page_messages);
+}
+
+TEST_CASE("a_read_asks_for_the_configured_number_of_messages") {
+    for (const std::uint32_t page_messages : {20U, 500U}) {
+        FaultyStore store;
+        Rig(store, Limits{}).add_filled("a", 1'000);
+        Limits limits;
+        limits.page_bytes = 1'000 * message_bytes;
+        limits.page_messages = page_messages;
+        Rig rig(store, limits);
+        rig.paging.on_subscribe(1, rig.add("a"), 1'000);
+        rig.receive(1, 1'000);
+        CHECK_EQUAL(store.longest_page.load(), page_messages);
+    }
 }
 
 TEST_CASE("a_subscription_that_cannot_be_honoured_closes_its_connection") {
