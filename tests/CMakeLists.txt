@@ -15,6 +15,10 @@ endif()
 
 file(GLOB c_tests CONFIGURE_DEPENDS c/*.c)
 file(GLOB cpp_tests CONFIGURE_DEPENDS cpp/*.cpp blazingmq/*.cpp)
+if(QUICK)
+  # This program cannot use the precompiled headers, so it is one of the slowest to compile.
+  list(FILTER cpp_tests EXCLUDE REGEX "/read_pool_clock_test\\.cpp$")
+endif()
 foreach(source IN LISTS c_tests cpp_tests)
   get_filename_component(name ${source} NAME)
   string(REPLACE "." "_" target ${name})

@@ -4,7 +4,7 @@
 
 use super::{Entry, History, Key, Lookup, NO_TIME, Options, Position, Presence, Record};
 use crate::Heap;
-use crate::random::{Random, rounds, sampled};
+use crate::random::{Random, rounds};
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 
@@ -139,8 +139,9 @@ impl Test {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn work_and_memory_are_bounded_in_every_mix() {
-    for seed in 0..sampled(12).max(3) * rounds() {
+    for seed in 0..12 * rounds() {
         let window = [10, 20_000, 100_000_000][seed as usize % 3];
         let options = Options { max_remembered: seed % 2 * 300, hash_seed: seed + 1, max_live: 0 };
         let new = if seed % 4 < 2 { History::new } else { History::with_remembered_values };

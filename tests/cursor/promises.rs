@@ -1,7 +1,7 @@
 //! The two promises of the manual, at random brokers whose traffic never ends.
 
 use crate::broker::{KIB, MIB, Queue, borrowed};
-use crate::common::{Random, rounds, sampled};
+use crate::common::{Random, rounds};
 use crate::{bytes, tracker};
 use queuecore::cursor::Options;
 
@@ -95,6 +95,7 @@ fn play(mut random: Random) {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn producers_keep_the_last_memory_and_small_batches_end() {
-    (0..sampled(60) * rounds()).for_each(|seed| play(Random::new(seed)));
+    (0..60 * rounds()).for_each(|seed| play(Random::new(seed)));
 }

@@ -297,6 +297,7 @@ fn two_threads_race() {
 }
 
 #[test]
+#[cfg_attr(sample, ignore = "large scale")]
 fn another_thread_calls_at_each_use_of_the_allocator() {
     for calls in 0.. {
         let mut has_interrupted = false;

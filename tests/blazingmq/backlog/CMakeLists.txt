@@ -5,6 +5,10 @@ add_executable(backlog_test backlog_test.cpp)
 add_test(NAME backlog_test.cpp COMMAND backlog_test)
 set_tests_properties(backlog_test.cpp PROPERTIES TIMEOUT 120)
 
+# Each of the remaining tests runs the compiler.
+if(QUICK)
+  return()
+endif()
 add_library(backlog_compiles_without_macros OBJECT compile_errors.cpp)
 list(TRANSFORM folders PREPEND -I OUTPUT_VARIABLE include_flags)
 function(expect_compile_error macro message)
