@@ -34,7 +34,7 @@ struct Broker {
 
     Queue& connect(const std::shared_ptr<Queue>& queue = std::make_shared<Queue>()) {
         queue->id = group.add_queue(queue);
-        if (!queue->rows.empty()) group.open(queue->id, queue->rows.begin()->first, queue->last);
+        if (!queue->rows.empty()) group.open_counted(queue->id, queue->rows.begin()->first, queue->last, queue->depth());
         return *queue;
     }
     void publish(Queue& queue, const Body& body) {

@@ -120,7 +120,7 @@ int main(void) {
 
     pthread_mutex_lock(&mutex);
     check(qc_group_add_queue(group, &store, NULL, &orders, NULL));
-    check(qc_group_open(group, orders, 1, STORED));
+    check(qc_group_open_counted(group, orders, 1, STORED, STORED));
     serve(orders); // a consumer arrives
     serve_and_unlock();
 

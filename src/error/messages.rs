@@ -31,6 +31,8 @@ pub(crate) const BELOW_RANGE_OR_OUT_OF_ORDER: &str = "a message below the range,
 
 /// The `expected` field for a sequence number that cannot be added to its queue.
 pub(crate) const NEW_SEQUENCE: &str = "above the sequence of the message before, and below 2^64 - 1";
+/// The `expected` field for a count of recovered messages that their range cannot hold.
+pub(crate) const COUNT_WITHIN_RANGE: &str = "at most last - first + 1, or 0 if last is 0";
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -103,6 +105,9 @@ impl Error {
             LAZY_READ_AHEAD => "leave it off, or add the queue without lazy_dispatch",
             Error::Invalid { argument: "last", expected: "at least first", .. } => {
                 "pass 0 if the store is empty"
+            }
+            Error::Invalid { expected: COUNT_WITHIN_RANGE, .. } => {
+                "check that first and last span all stored messages, and that the count leaves out acknowledged ones"
             }
             Error::Invalid { argument: "the reservation", .. } => "reserve exactly the message's size_bytes",
             Error::Invalid { argument: "limit_bytes", .. } => "pass 0 for no limit",

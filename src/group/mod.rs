@@ -8,7 +8,8 @@
 //! # Usage
 //! 1. Create a group under the broker's memory tracker ([`Usage`]), [choose weighted quotas](Group::set_policy),
 //!    [limit its reads](Group::set_max_reads), [let it reclaim memory](Group::set_reclaim_percent), and
-//!    [add each queue](Group::add_queue) with its [`Store`]. After a restart, call [`open`](Group::open).
+//!    [add each queue](Group::add_queue) with its [`Store`]. After a restart, call [`open_counted`](Group::open_counted),
+//!    or [`open`](Group::open) if you do not know the number of stored messages.
 //! 2. Apply backpressure, [`push`](Group::push) each new message as uncommitted, store it, and report
 //!    [`committed`](Group::committed) or [`aborted`](Group::aborted).
 //! 3. When a consumer subscribes or gains credit, [`pull`](Group::pull). Report each completed socket write with
@@ -233,7 +234,7 @@ use weights::Weight;
 /// let mut delivered = Vec::new();
 /// for _ in 0..100 {
 ///     let queue = group.add_queue(Journal, QueueOptions::default())?;
-///     group.open(queue, 1, 1000)?;
+///     group.open_counted(queue, 1, 1000, 1000)?;
 ///     group.pull(queue, 20, |message| delivered.push((queue, message)))?; // a consumer arrives
 /// }
 /// let mut acknowledged = 0;
@@ -323,8 +324,8 @@ impl<S: Store> Group<S> {
     /// Adds an empty queue without consumers, and returns its ID.
     ///
     /// The queue reads its backlog from `store`, and gets [a memory tracker of its own](Group::usage). If the store
-    /// already has messages, call [`open`](Group::open) next. The group drops `store` when the queue is removed, or at
-    /// once if this call fails.
+    /// already has messages, call [`open_counted`](Group::open_counted) or [`open`](Group::open) next. The group drops
+    /// `store` when the queue is removed, or at once if this call fails.
     ///
     /// It may run tracker callbacks; see [`Group`] for those and for the threading rules.
     ///

@@ -102,6 +102,7 @@ static void group_errors_say_what_to_do(void) {
     FAILS(qc_group_open(group, queue, 0, 4), QC_ERR_INVALID, "at least 1");
     FAILS(qc_group_open(group, queue, 1, UINT64_MAX), QC_ERR_INVALID, "reserved");
     FAILS(qc_group_open(group, queue, 4, 3), QC_ERR_INVALID, "empty");
+    FAILS(qc_group_open_counted(group, queue, 1, 4, 5), QC_ERR_INVALID, "leaves out acknowledged");
     CHECK_EQUAL(qc_group_open(group, queue, 1, 4), QC_OK);
     FAILS(qc_group_open(group, queue, 1, 4), QC_ERR_INVALID, "before the first push");
     message.sequence = 4;

@@ -112,6 +112,14 @@ int main() {
     print_oldest_accepted("queuecore::owning::Group", construct_owning);
     CHECK_EQUAL(oldest_accepted(construct_shared), oldest_accepted(construct_owning));
     CHECK_EQUAL(oldest_accepted([] { queuecore::Group(Usage(1000)).set_reclaim_percent(50); }), first_release + 10);
+    const auto open_counted = [] {
+        ::Group group(Usage(1000));
+        group.open_counted(group.add_queue(std::make_shared<Journal>()), 1, 1, 1);
+    };
+    pretended_version = first_release + 11;
+    CHECK_EQUAL(status_of(open_counted), QC_ERR_MISUSE);
+    pretended_version = first_release + 12;
+    CHECK_EQUAL(status_of(open_counted), QC_OK);
 }
 
 #endif

@@ -58,7 +58,18 @@ void dead_lettering_other_messages_does_not_hide_a_loss() {
     CHECK_EQUAL(group.missing_messages(), 0);
 }
 
-void the_depth_check_covers_the_range_that_the_gauge_cannot() {
+void a_count_reveals_a_skip_after_a_restart() {
+    Group group{queuecore::Usage(1'000'000)};
+    const auto journal = std::make_shared<Journal>();
+    journal->rows = {10, 20, 40};
+    const qc_queue_id queue = group.add_queue(journal);
+    CHECK_EQUAL(status_of([&] { group.open_counted(queue, 10, 12, 4); }), QC_ERR_INVALID);
+    group.open_counted(queue, 10, 40, 4);
+    CHECK_EQUAL(consume(group, queue, *journal).size(), 3);
+    CHECK_EQUAL(group.missing_messages(), 1);
+}
+
+void the_depth_check_covers_a_range_without_a_count() {
     Group group{queuecore::Usage(1'000'000)};
     const auto journal = std::make_shared<Journal>();
     const std::uint64_t depth = 5;
@@ -87,6 +98,7 @@ void a_scrape_is_answered_while_another_thread_holds_the_lock() {
 int main() {
     an_operator_can_find_the_queue_and_deliver_its_stored_rows();
     dead_lettering_other_messages_does_not_hide_a_loss();
-    the_depth_check_covers_the_range_that_the_gauge_cannot();
+    a_count_reveals_a_skip_after_a_restart();
+    the_depth_check_covers_a_range_without_a_count();
     a_scrape_is_answered_while_another_thread_holds_the_lock();
 }

@@ -257,6 +257,17 @@ TEST_CASE("a_queue_that_is_empty_at_a_restart_does_not_reuse_a_sequence_number")
     }
 }
 
+TEST_CASE("a_recovered_message_that_the_query_skips_counts_as_missing") {
+    FaultyStore store;
+    Rig(store, Limits{}).add_filled("a", 3);
+    Rig rig(store, Limits{});
+    Queue& queue = rig.add("a");
+    store.tables["a"].rows.erase(2);
+    rig.paging.on_subscribe(1, queue, 3);
+    rig.receive(1, 2);
+    CHECK_EQUAL(rig.paging.missing_messages(), 1);
+}
+
 TEST_CASE("producers_wait_at_either_limit_and_leave_nothing_behind_when_they_disconnect") {
     for (const auto limit : {&Limits::write_budget, &Limits::disk}) {
         FaultyStore store;

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Mistake {
     SkipsAtRandom,
+    SkipsRecovered,
     NoOrderBy,
     ExcludesFirst,
     ExcludesLast,
@@ -104,8 +105,10 @@ impl Broker {
         let id = self.group.add_queue(Request(None), QueueOptions::default()).unwrap();
         self.group.set_read_ahead(id, self.random.one_in(2)).unwrap();
         let newest = self.random.below(2) * 80;
-        self.group.open(id, 1, newest).unwrap();
         let rows = BTreeSet::from_iter((1..=newest).filter(|_| self.random.one_in(2)));
+        // Any lower bound is a valid count, but only the exact one reveals every skip.
+        let thirds = if self.makes(SkipsRecovered) { 3 } else { self.plan.seed / 4 % 4 };
+        self.group.open_counted(id, 1, newest, rows.len() as u64 * thirds / 3).unwrap();
         (id, Model { newest, recovered_through: newest, owed: rows.clone(), rows, ..Model::default() })
     }
 
@@ -139,6 +142,7 @@ impl Broker {
             Some(SkipsAtRandom) => {
                 rows.retain(|row| *row <= queue.recovered_through || !self.random.one_in(50))
             }
+            Some(SkipsRecovered) => rows.retain(|row| *row > queue.recovered_through || row % 7 != 0),
             Some(NoOrderBy) => rows.sort_by_key(|row| row % 64),
             Some(ExcludesFirst) => rows.retain(|row| *row != fetch.first),
             Some(ExcludesLast) => rows.retain(|row| *row != fetch.last),
@@ -292,6 +296,18 @@ fn no_common_mistake_loses_messages_silently() {
             assert_ne!(missing, 0, "{mistake:?}, gaps: {has_gaps}");
         }
     }
+}
+
+#[test]
+fn skipped_recovered_messages_are_counted() {
+    let mut lost = 0;
+    for seed in 0..sampled(30) * rounds() {
+        let outcome =
+            run(Plan { seed, mistake: Some(SkipsRecovered), has_gaps: seed & 1 != 0, has_expiry: false });
+        assert_eq!(outcome.missing, outcome.lost, "seed {seed}");
+        lost += outcome.lost;
+    }
+    assert_ne!(lost, 0, "no read has skipped a message");
 }
 
 /// It prints the figures in `docs/monitoring.md`.
