@@ -2,6 +2,8 @@
 #![allow(clippy::disallowed_types, clippy::unwrap_used, clippy::expect_used, reason = "these are tests")]
 #![cfg_attr(fuzzing, no_main, allow(unused, reason = "only the random test runs"))]
 
+#[path = "../common/allocator.rs"]
+mod allocator;
 mod async_store;
 mod borrowing;
 mod broker;
