@@ -62,10 +62,7 @@ impl<S: Store> Group<S> {
         let stats_before = self.detailed_stats();
         let result = self.call(Evictions::Allowed, work);
         let has_done_nothing = has_found_nothing(&result) && self.detailed_stats() == stats_before;
-        if has_done_nothing
-            && self.inbox.has_futures()
-            && self.inbox.arm_if_empty(self.index.caches().highest_rank())
-        {
+        if has_done_nothing && self.inbox.has_futures() && self.inbox.arm_if_empty(self.rank_for_wake_up()) {
             (self.has_future, wake.0) = (true, None);
         }
         result

@@ -41,7 +41,7 @@ struct Events {
     has_refusal: bool,
     requests: Lists<1>,
     ready: Lists<1>,
-    /// The highest rank of the group's caches when the callback was armed.
+    /// The group's `rank_for_wake_up` when the callback was armed.
     highest_rank: Rank,
     /// The group's policy, which decides whether that rank exceeds a quota.
     policy: PagingPolicy,
@@ -96,8 +96,8 @@ impl Inbox {
         }
     }
 
-    /// Posts a possible shortage, but wakes the group only if the parent really is short and a cache exceeds its quota.
-    /// A group with nothing to evict keeps sleeping, and finds the event later, when its caches may have grown.
+    /// Posts a possible shortage, but wakes the group only if the parent really is short and the group's rank exceeds a
+    /// quota. A group with nothing to free keeps sleeping, and finds the event later, when its caches may have grown.
     pub fn check_parent(&self, parent: &Usage, cause: Cause) {
         if parent.limit() == 0 {
             return;
@@ -150,6 +150,11 @@ impl Inbox {
 
     pub fn set_policy(&self, policy: PagingPolicy) {
         sync::lock(&self.events).policy = policy;
+    }
+
+    /// Returns whether a parent has refused a reservation since the last `take_refusal`.
+    pub fn has_refusal(&self) -> bool {
+        sync::lock(&self.events).has_refusal
     }
 
     /// Returns whether a parent has refused a reservation since the last call.

@@ -547,9 +547,9 @@ impl<S: Store> Group<S> {
     /// stop before this call returns `None`, no wake-up will come, so handle your other events without sleeping and
     /// continue.
     ///
-    /// This call also evicts cached messages whose memory is needed elsewhere, and starts the reads that were waiting
-    /// for the [read limit](Group::set_max_reads). It may therefore run [`Store::discard`] and [`Store::fetch`] of any
-    /// queue, and tracker callbacks; see [`Group`] for the threading rules.
+    /// This call also evicts cached messages and releases sent bodies whose memory is needed elsewhere, and starts the
+    /// reads that were waiting for the [read limit](Group::set_max_reads). It may therefore run [`Store::discard`] and
+    /// [`Store::fetch`] of any queue, and tracker callbacks; see [`Group`] for the threading rules.
     #[inline]
     pub fn next_ready(&mut self) -> Option<QueueId> {
         if self.has_future {
@@ -600,7 +600,7 @@ impl<S: Store> Group<S> {
     /// change. See [`Group`] for the threading rules.
     pub fn ready(&mut self) -> impl Future<Output = ()> + Send + use<S> {
         self.has_future = true;
-        let future = self.inbox.future(self.index.caches().highest_rank());
+        let future = self.inbox.future(self.rank_for_wake_up());
         if self.read_line.is_turn_due() {
             self.disarm_wake_up();
         }

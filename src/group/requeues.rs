@@ -9,9 +9,10 @@
 //! - The next sweep releases them if the shortage lasts. If it ends first, they are released within `RECENT_SWEEPS`,
 //!   even if the queue requeues again, because a hung consumer would otherwise keep them indefinitely. Only the highest
 //!   postponed sequence is stored, so that release includes all sent bodies below it.
-//! - A waiting or refused reservation, or a low-watermark notification, releases them early and suspends the allowance.
-//!   Sweeps alone would not serve it, because a busy queue refills its allowance at once, and the sweeps of different
-//!   groups do not coincide. After a reservation at a parent, it stays suspended for as long as read-ahead pauses.
+//! - A waiting or refused reservation, or a low-watermark notification, wakes the group, whose `next_ready` releases
+//!   them and suspends the allowance. Sweeps alone would not serve it, because a busy queue refills its allowance at
+//!   once, and the sweeps of different groups do not coincide. After a reservation at a parent, the allowance stays
+//!   suspended for as long as read-ahead pauses.
 //!
 //! # Invariants
 //! 1. A queue with a recent requeue or a suspension is in the sweep's list, so that both expire. Debug builds check this
@@ -69,11 +70,13 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Whether a low-watermark notification waits at any parent, or a reservation has recently lacked memory there. It
-    /// takes locks that all groups share, so each tick calls it once, and `sent` uses that result.
+    /// Whether a request lacks memory at any parent, or a reservation has recently done so. The inbox remembers a
+    /// refusal until the next tick starts the pause. This takes locks that all groups share, so only ticks and shortage
+    /// events call it, and `sent` uses their result.
     pub(super) fn is_parent_awaited(&self) -> bool {
         self.read_ahead_pause.is_active(self.timer.now())
-            || self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
+            || self.inbox.has_refusal()
+            || self.parents.iter().any(|parent| is_awaited(&parent.watch))
     }
 }
 

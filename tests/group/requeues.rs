@@ -216,7 +216,7 @@ fn a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
 
 /// Evicting the offline queue's cache takes the usage far below the reclaim percentage.
 #[test]
-fn a_producer_does_not_wait_for_the_next_sweep() {
+fn a_producer_does_not_wait_for_a_tick() {
     for start_producer in PRODUCERS {
         let (broker, mut host) = reclaiming(LIMIT);
         host.add_cached(6000);
@@ -224,8 +224,46 @@ fn a_producer_does_not_wait_for_the_next_sweep() {
             assert_eq!(kept_of(&mut host, queue, 100), 100);
         }
         let producer = start_producer(&broker);
-        host.tick(2);
+        host.ready();
         assert_eq!(producer.result(), Some(Ok(())));
+    }
+}
+
+/// Each of two tenants has a group with 100 postponed bodies, and no cache for which it would be woken.
+#[test]
+fn a_reservation_wakes_the_sleeping_groups_whose_postponed_bodies_it_needs() {
+    for (tenant_limit, bytes, woken) in
+        [(0, 45 * PERCENT - 50 * KIB, 2), (80 * PERCENT, 35 * PERCENT - 50 * KIB, 1)]
+    {
+        let broker = tracker(LIMIT, None);
+        let tenants = [tenant_limit, 0].map(|limit| tracker(limit, Some(&broker)));
+        tenants[0].increase(45 * PERCENT).unwrap();
+        tenants[1].increase(10 * PERCENT).unwrap();
+        let mut hosts = tenants.each_ref().map(|tenant| group_below(tenant, 50));
+        for host in &mut hosts {
+            for queue in [(); 2].map(|()| add_worker(host)) {
+                assert_eq!(kept_of(host, queue, 50), 50);
+            }
+            host.ready();
+        }
+        let producer = Producer::waits(&tenants[0], bytes);
+        assert_eq!(hosts.iter().map(Host::signals).sum::<u64>(), woken);
+        hosts.iter_mut().filter(|host| host.signals() > 0).for_each(|host| _ = host.ready());
+        assert_eq!(producer.result(), Some(Ok(())), "with a tenant's limit of {tenant_limit}");
+    }
+}
+
+#[test]
+fn a_request_that_has_ended_before_the_tick_suspends_the_allowance_without_a_gap() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 50), 50);
+    Producer::waits(&broker, 45 * PERCENT - 10 * KIB);
+    host.ready();
+    broker.decrease(45 * PERCENT - 10 * KIB).unwrap();
+    for tick in 0..3 {
+        assert_eq!(kept_of(&mut host, queue, 1), 0, "after {tick} ticks");
+        host.tick(1);
     }
 }
 
@@ -266,7 +304,9 @@ fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
             host.push(queue, 50);
             let sequence = host.hold(queue, 50)[0];
             start_producer(if is_at_queue_limit { host.group.usage(queue).unwrap() } else { &broker });
-            host.tick(if is_at_queue_limit { 0 } else { 2 });
+            if !is_at_queue_limit {
+                host.ready();
+            }
             host.group.sent(queue, sequence).unwrap();
             assert_eq!(released(&host, queue), 1);
         }
