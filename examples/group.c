@@ -5,6 +5,7 @@
 #include <queuecore.h>
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <sqlite3.h>
 #include <stdbool.h>
@@ -12,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/file.h>
+#include <sys/stat.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -81,8 +84,23 @@ static int after_commit(void *ctx, sqlite3 *connection, const char *name, int lo
     return SQLITE_OK;
 }
 static int restart_log(void) { return sqlite3_wal_checkpoint_v2(writer, NULL, SQLITE_CHECKPOINT_RESTART, NULL, NULL); }
+// A second broker would assign the same sequence numbers, and confirm messages that insert_row has ignored as repeats. And
+// the first statement would delete a log whose database is missing. store/log_check.hpp also detects a corrupt log.
+static int lock_fd;
+static void claim_store(void) {
+    const char *path = sqlite3_db_filename(writer, "main"); // behind any symbolic links
+    lock_fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (lock_fd < 0) die(strerror(errno));
+    if (flock(lock_fd, LOCK_EX | LOCK_NB) < 0) die(errno == EWOULDBLOCK ? "another broker is using the database" : strerror(errno));
+    struct stat log;
+    const bool has_log = stat(sqlite3_filename_wal(path), &log) == 0 && log.st_size > 32; // the size of its header
+    if (has_log && lseek(lock_fd, 0, SEEK_END) <= 1) { // SQLite also takes a file of one byte for an empty one
+        die("the database is missing or empty, but its -wal file is not; put the database back, or delete that file and its messages");
+    }
+}
 static void open_store(const char *path) {
     writer = open_connection(path);
+    claim_store();
     // The triggers save each queue's size and last sequence number, so that a restart scans nothing and reuses no number.
     execute(writer, "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;"
                     "CREATE TABLE IF NOT EXISTS messages (queue, sequence, size, body, PRIMARY KEY (queue, sequence));"
@@ -189,7 +207,7 @@ static void commit(batch *b, void (*on_committed)(const change *)) {
 typedef struct {
     qc_queue_id id;
     int number;
-    uint64_t last_sequence;
+    uint64_t last_sequence, last_recovered;
     size_t prefetch, in_flight, pending_deletes, unsent_bytes, last_size;
     long stalled_ms; // how long a write has been pending without any completing
 } queue;
@@ -205,7 +223,7 @@ static long failed_reads; // a broker also logs qc_last_error()
 // Your network code. Only handle_sockets() may call the broker's on_* functions, and never for a closed connection.
 static int sockets_fd;
 static void handle_sockets(void);
-static void start_send(const queue *q, const qc_message *message); // copies the body; on_sent() follows
+static void start_send(const queue *q, const qc_message *message, bool is_redelivered); // copies the body; on_sent() follows
 static void send_confirm(const queue *q, uint64_t sequence);
 static void close_socket(const queue *q);
 
@@ -229,7 +247,8 @@ static void dispatch(queue *q) {
         q->in_flight += 1;
         q->last_size = messages[sent].size_bytes;
         q->unsent_bytes += q->last_size;
-        start_send(q, &messages[sent]);
+        // The group's count restarts at 0, so any recovered message may have been delivered before.
+        start_send(q, &messages[sent], messages[sent].redeliveries > 0 || messages[sent].sequence <= q->last_recovered);
     }
     while (count > sent) check(qc_group_put_back(group, q->id, messages[--count].sequence)); // larger than estimated
 }
@@ -340,7 +359,7 @@ static void recover_queues(void) {
         sqlite3_bind_int(saved, 1, q->number);
         if (sqlite3_step(saved) == SQLITE_ROW) {
             const uint64_t first = sqlite3_column_int64(saved, 0); // 0 if the queue is empty
-            q->last_sequence = sqlite3_column_int64(saved, 1);
+            q->last_sequence = q->last_recovered = sqlite3_column_int64(saved, 1);
             if (first != 0) check(qc_group_open(group, q->id, first, q->last_sequence));
             check(qc_usage_increase(disk_quota, sqlite3_column_int64(saved, 2)));
         }
@@ -386,6 +405,7 @@ static void stop(void) {
     qc_usage_destroy(disk_quota);
     for (int i = 0; i < WORKERS; ++i) close_connection(readers[i]);
     close_connection(writer);
+    close(lock_fd); // only now, because closing any descriptor of the database drops SQLite's own locks
     close(wake_fd);
     close(timer_fd);
 }
@@ -411,11 +431,11 @@ static const char *order(const queue *q, uint64_t number) {
     snprintf(text, sizeof text, "order %9d of queue %9d", (int)number, q->number);
     return text;
 }
-static void start_send(const queue *q, const qc_message *message) {
+static void start_send(const queue *q, const qc_message *message, bool is_redelivered) {
     const body *b = body_at(message->user);
     expect(message->sequence == ++clients[q->number].received, "a message was skipped or repeated");
     expect(b->length == length_of(q) && memcmp(b->bytes, order(q, message->sequence), b->length) == 0, "a body is wrong");
-    if (message->redeliveries > 0) redelivered += 1;
+    if (is_redelivered) redelivered += 1;
     wake_loop(&sockets_fd);
 }
 static void send_confirm(const queue *q, uint64_t sequence) {
@@ -485,8 +505,8 @@ int main(void) {
     check(qc_group_get_missing_messages(group, &missing));
     expect(stats.loaded >= 10 * (stats.fetches - stats.failed_fetches), "the hung consumer has shortened the pages");
     expect(qc_usage_bytes(disk_quota) == (int64_t)HUNG_MESSAGES * size_of(MAX_BODY_BYTES), "the disk quota has drifted");
-    printf("%d messages, %d redelivered, %d missing\n", acknowledged, redelivered, (int)missing);
+    printf("%d messages, %d flagged as redelivered, %d missing\n", acknowledged, redelivered, (int)missing);
     stop();
     return unlink(path);
 }
-// prints: 59940 messages, 15 redelivered, 0 missing
+// prints: 59940 messages, 51963 flagged as redelivered, 0 missing

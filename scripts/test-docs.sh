@@ -84,7 +84,7 @@ is_each_test_directory_in_the_manual() {
 }
 
 if (($# == 0)); then
-    set -- examples/*.{c,cpp,rs,java} tests/examples/*.cpp
+    set -- examples/*.{c,cpp,rs,java} tests/examples/*.{c,cpp}
     for language in C++ C Rust Java; do
         check "getting started in $language" "$with_timeout" python3 -B scripts/follow_tutorial.py "$language"
     done

@@ -129,6 +129,7 @@ class Queues {
             Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.name, stored.number, stored.first_sequence, last, last});
         queue->id = core_.group.add_queue(queue, queue_options_);
         core_.group.open(queue->id, stored.oldest_stored, stored.newest_stored); // a last of 0 means that it is empty
+        queue->last_recovered = stored.newest_stored;
         stalls_.add(core_.group, queue->id, stored.name);
         by_name_[stored.name] = queue->id;
         return *queue;

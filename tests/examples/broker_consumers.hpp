@@ -97,6 +97,19 @@ TEST_CASE("a_released_message_is_redelivered_after_a_nack") {
     wait_until([&] { return rig.count_rows() == 1; });
 }
 
+TEST_CASE("a_recovered_message_counts_as_redelivered_but_a_new_one_does_not") {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    rig.publish("q", order(2));
+    std::array<std::atomic<std::int64_t>, 2> redeliveries{-1, -1};
+    rig.run([&] {
+        rig.add_consumer("q", 2, [&](ConsumerId, const auto& message) { redeliveries.at(message.sequence - 1) = message.redeliveries; });
+    });
+    wait_until([&] { return redeliveries[1] >= 0; });
+    CHECK_EQUAL(redeliveries[0].load(), 1);
+    CHECK_EQUAL(redeliveries[1].load(), 0);
+}
+
 TEST_CASE("a_write_that_completes_during_shutdown_loses_no_message") {
     Rig rig;
     restart_releasing_all(rig, 1);
