@@ -26,6 +26,7 @@ struct Connection {
     void pause() { std::cout << "paused at " << tracker.bytes() << '\n'; }
     void resume() { std::cout << "resumed at " << tracker.bytes() << '\n'; }
     void enqueue(Message message) { messages.push_back(std::move(message)); }
+    void reject(const std::string& body) { std::cout << "rejected " << body << '\n'; }
 
     std::vector<Message> messages;
     std::optional<queuecore::Usage::Request> request;
@@ -34,18 +35,20 @@ struct Connection {
 
 EventLoop loop;
 bool is_stopping = false;
+std::vector<std::shared_ptr<Connection>> open_connections;
 
 // [async]
 void on_publish(const std::shared_ptr<Connection>& connection, const std::string& body) {
-    connection->pause();     // hold back its later publishes
-    if (is_stopping) return; // a stopped tracker can throw
+    if (is_stopping) return connection->reject(body); // a stopped tracker can throw
+    connection->pause();                              // hold back its later publishes
     connection->request = tracker.admit_async(size_of(body), [connection, body](qc_status status) {
         loop.post([connection, body, status] {
             connection->request.reset();
-            if (status != QC_OK) return; // the tracker was stopped
-            queuecore::Reservation memory = tracker.adopt(size_of(body));
+            queuecore::Reservation memory;
+            if (status == QC_OK) memory = tracker.adopt(size_of(body));
             if (connection->is_closed) return; // releases the bytes
-            connection->enqueue({body, std::move(memory)});
+            if (status == QC_OK && !is_stopping) connection->enqueue({body, std::move(memory)});
+            else connection->reject(body); // the broker is shutting down, or the queue was deleted
             connection->resume();
         });
     });
@@ -58,14 +61,27 @@ void on_disconnect(Connection& connection) {
 // [async]
 
 // [watermarks]
-void count_message(const std::shared_ptr<Connection>& connection, std::size_t size) {
+enum class Admission : std::uint8_t { accepted, held_back, rejected };
+bool is_paused = false; // applies to all producers, including those that connect later
+
+void end_pause() {
+    is_paused = false;
+    for (const auto& connection : open_connections) connection->resume();
+}
+
+// After held_back, the connection keeps the message, and offers it again once it has been resumed.
+Admission count_message(const std::shared_ptr<Connection>& connection, std::size_t size) {
+    if (is_stopping) return Admission::rejected; // a stopped tracker would throw
+    if (is_paused) {
+        connection->pause();
+        return Admission::held_back;
+    }
     tracker.increase(size);
-    if (tracker.is_below(80)) return;
-    connection->pause();
-    if (is_stopping) return;
-    tracker.notify_below(60, [connection](qc_status status) {
-        if (status == QC_OK) loop.post([connection] { connection->resume(); });
-    });
+    if (!tracker.is_below(80)) {
+        tracker.notify_below(60, [](qc_status) { loop.post(end_pause); }); // also if the tracker stops
+        is_paused = true;
+    }
+    return Admission::accepted;
 }
 // [watermarks]
 
@@ -90,8 +106,25 @@ void wait_for_memory() {
 }
 
 void pause_at_watermarks() {
-    run([] { count_message(std::make_shared<Connection>(), 90); });
+    for (int attempt = 0; attempt < 3; ++attempt) { // a client that keeps reconnecting
+        open_connections = {std::make_shared<Connection>()};
+        run([] { count_message(open_connections.front(), 90); });
+    }
     for (const int bytes : {20, 20, 50}) run([bytes] { tracker.decrease(bytes); });
+}
+
+void delete_a_full_queue() {
+    run([] {
+        count_message(open_connections.front(), 100);
+        count_message(open_connections.front(), 1);
+        on_publish(std::make_shared<Connection>(), "waiting");
+    });
+    run([] {
+        is_stopping = true;
+        tracker.stop(); // ends both waits
+    });
+    tracker = queuecore::Usage(100); // the next steps use a new queue
+    is_stopping = false;
 }
 
 void reserve_an_upper_bound() {
@@ -115,7 +148,7 @@ void reconfigure() {
 }
 
 int main() {
-    for (const auto step : {wait_for_memory, pause_at_watermarks, reserve_an_upper_bound, reconfigure}) step();
+    for (const auto step : {wait_for_memory, pause_at_watermarks, delete_a_full_queue, reserve_an_upper_bound, reconfigure}) step();
 }
 // prints: timed out
 // prints: paused at 100
@@ -123,7 +156,13 @@ int main() {
 // prints: paused at 100
 // prints: resumed at 77
 // prints: paused at 90
+// prints: paused at 90
 // prints: resumed at 50
+// prints: paused at 100
+// prints: paused at 100
+// prints: resumed at 100
+// prints: rejected waiting
+// prints: resumed at 100
 // prints: shrunk to 7
-// prints: paused at 50
+// prints: rejected late
 // prints: stopped at 100 %

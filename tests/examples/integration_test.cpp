@@ -286,6 +286,22 @@ TEST_CASE("producers_wait_at_either_limit_and_leave_nothing_behind_when_they_dis
     }
 }
 
+TEST_CASE("a_disconnect_drops_only_its_own_waiting_message") {
+    constexpr Connection producers = 5;
+    FaultyStore store;
+    Limits limits;
+    limits.write_budget = 1;
+    Rig rig(store, limits);
+    Queue& queue = rig.add("a");
+    const Body body = body_of(1);
+    for (Connection connection = 0; connection <= producers; ++connection) rig.paging.on_publish(connection, 0, queue, body);
+    rig.step(); // admits the second producer, whose place in line is then gone
+    for (Connection connection = 0; connection < producers; ++connection) rig.paging.on_close(connection);
+    for (int i = 0; i < 2; ++i) rig.step();
+    CHECK_EQUAL(store.recover("a").messages, 3);
+    CHECK(!rig.sockets.clients[producers].is_paused);
+}
+
 TEST_CASE("deletes_do_not_accumulate_while_the_store_is_stalled") {
     FaultyStore store;
     Limits limits;
