@@ -9,10 +9,9 @@
 //! - The next sweep releases them if the shortage lasts. If it ends first, they are released within `RECENT_SWEEPS`,
 //!   even if the queue requeues again, because a hung consumer would otherwise keep them indefinitely. Only the highest
 //!   postponed sequence is stored, so that release includes all sent bodies below it.
-//! - A waiting or refused reservation, or a low-watermark notification, wakes the group, whose `next_ready` releases
-//!   them and suspends the allowance. Sweeps alone would not serve it, because a busy queue refills its allowance at
-//!   once, and the sweeps of different groups do not coincide. After a reservation at a parent, the allowance stays
-//!   suspended for as long as read-ahead pauses.
+//! - A waiting or refused reservation, or a low-watermark notification, releases them early and suspends the allowance.
+//!   Sweeps alone would not serve it, because a busy queue refills its allowance at once, and the sweeps of different
+//!   groups do not coincide. After a reservation at a parent, it stays suspended for as long as read-ahead pauses.
 //!
 //! # Invariants
 //! 1. A queue with a recent requeue or a suspension is in the sweep's list, so that both expire. Debug builds check this
@@ -22,7 +21,8 @@
 
 use super::queue::Queue;
 use super::read_ahead::is_awaited;
-use super::rules::{EVICTION_PERCENT, MAX_STEPS_PER_CALL};
+use super::reclaim::MAX_RELEASES_PER_CALL;
+use super::rules::EVICTION_PERCENT;
 use super::weights::base_quota;
 use super::{Group, PagingPolicy, QueueId};
 use crate::cursor::Store;
@@ -70,13 +70,17 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Whether a request lacks memory at any parent, or a reservation has recently done so. The inbox remembers a
-    /// refusal until the next tick starts the pause. This takes locks that all groups share, so only ticks and shortage
-    /// events call it, and `sent` uses their result.
+    /// Whether a low-watermark notification waits at any parent, or a reservation has recently lacked memory there. It
+    /// takes locks that all groups share, so only ticks and shortage events call it, and `sent` uses their result.
     pub(super) fn is_parent_awaited(&self) -> bool {
         self.read_ahead_pause.is_active(self.timer.now())
-            || self.inbox.has_refusal()
-            || self.parents.iter().any(|parent| is_awaited(&parent.watch))
+            || self.has_unmet_reservation()
+            || self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
+    }
+
+    /// Whether a reservation lacks memory at any parent, or was refused too recently for a tick to start the pause.
+    pub(super) fn has_unmet_reservation(&self) -> bool {
+        self.inbox.has_refusal() || self.parents.iter().any(|parent| parent.watch.has_refusal_or_shortage())
     }
 }
 
@@ -149,7 +153,7 @@ impl<S: Store> Queue<S> {
             return false;
         }
         self.suspended_sweeps_left = SUSPENDED_SWEEPS;
-        self.release_kept(self.last_postponed, MAX_STEPS_PER_CALL) > 0
+        self.release_kept(self.last_postponed, MAX_RELEASES_PER_CALL) > 0
     }
 
     /// Whether a reservation or a low-watermark notification lacks memory at the queue's own limit.

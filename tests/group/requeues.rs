@@ -216,8 +216,8 @@ fn a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
 
 /// Evicting the offline queue's cache takes the usage far below the reclaim percentage.
 #[test]
-fn a_producer_does_not_wait_for_a_tick() {
-    for start_producer in PRODUCERS {
+fn a_reservation_waits_for_no_tick_and_a_notification_for_one() {
+    for (start_producer, ticks) in PRODUCERS.into_iter().zip([0, 1]) {
         let (broker, mut host) = reclaiming(LIMIT);
         host.add_cached(6000);
         for queue in [(); 5].map(|()| add_worker(&mut host)) {
@@ -225,8 +225,21 @@ fn a_producer_does_not_wait_for_a_tick() {
         }
         let producer = start_producer(&broker);
         host.ready();
+        host.tick(ticks);
         assert_eq!(producer.result(), Some(Ok(())));
     }
+}
+
+#[test]
+fn a_notification_that_ends_between_two_ticks_costs_no_postponed_bodies() {
+    let (broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, queue, 50), 50);
+    Producer::pauses_until_below(&broker, 54);
+    host.ready();
+    broker.decrease(2 * PERCENT).unwrap();
+    host.tick(1);
+    assert_eq!(released(&host, queue), 0);
 }
 
 /// Each of two tenants has a group with 100 postponed bodies, and no cache for which it would be woken.
@@ -285,12 +298,15 @@ fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
 
 #[test]
 fn more_postponed_bodies_than_one_call_releases_do_not_block_a_notification_at_the_queue_limit() {
-    let broker = filled(1024 * MIB, 55);
+    let broker = filled(8192 * MIB, 55);
     let mut host = group_below(&broker, 50);
-    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(64 * MIB));
-    assert_eq!(kept_of(&mut host, queue, 4000), 4000);
-    broker.decrease(512 * MIB).unwrap();
+    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(360 * MIB));
+    host.push(queue, 24_000);
+    send(&mut host, queue, 24_000);
+    broker.decrease(4096 * MIB).unwrap();
     let producer = Producer::pauses_until_below(host.group.usage(queue).unwrap(), 1);
+    host.ready();
+    assert_eq!(released(&host, queue), 16_384);
     host.tick(100);
     assert_eq!(producer.result(), Some(Ok(())));
 }
@@ -304,9 +320,7 @@ fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
             host.push(queue, 50);
             let sequence = host.hold(queue, 50)[0];
             start_producer(if is_at_queue_limit { host.group.usage(queue).unwrap() } else { &broker });
-            if !is_at_queue_limit {
-                host.ready();
-            }
+            host.tick(if is_at_queue_limit { 0 } else { 1 });
             host.group.sent(queue, sequence).unwrap();
             assert_eq!(released(&host, queue), 1);
         }
