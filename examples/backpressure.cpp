@@ -30,7 +30,7 @@ struct Connection {
 
     std::vector<Message> messages;
     std::optional<queuecore::Usage::Request> request;
-    bool is_closed = false;
+    bool is_closed = false, has_turn = false;
 };
 
 EventLoop loop;
@@ -66,18 +66,22 @@ bool is_paused = false; // applies to all producers, including those that connec
 
 void end_pause() {
     is_paused = false;
-    for (const auto& connection : open_connections) connection->resume();
+    for (const auto& connection : open_connections) {
+        connection->has_turn = true; // for one message, or the first producers could starve the others
+        connection->resume();
+    }
 }
 
 // After held_back, the connection keeps the message, and offers it again once it has been resumed.
 Admission count_message(const std::shared_ptr<Connection>& connection, std::size_t size) {
     if (is_stopping) return Admission::rejected; // a stopped tracker would throw
-    if (is_paused) {
+    const bool has_turn = std::exchange(connection->has_turn, false);
+    if (is_paused && !has_turn) {
         connection->pause();
         return Admission::held_back;
     }
     tracker.increase(size);
-    if (!tracker.is_below(80)) {
+    if (!is_paused && !tracker.is_below(80)) {
         tracker.notify_below(60, [](qc_status) { loop.post(end_pause); }); // also if the tracker stops
         is_paused = true;
     }
@@ -110,12 +114,16 @@ void pause_at_watermarks() {
         open_connections = {std::make_shared<Connection>()};
         run([] { count_message(open_connections.front(), 90); });
     }
+    open_connections.push_back(std::make_shared<Connection>());
     for (const int bytes : {20, 20, 50}) run([bytes] { tracker.decrease(bytes); });
+    run([] { // the first producer starts the next pause, but the second still gets its turn
+        for (const auto& connection : open_connections) count_message(connection, 90);
+    });
 }
 
 void delete_a_full_queue() {
     run([] {
-        count_message(open_connections.front(), 100);
+        open_connections.pop_back();
         count_message(open_connections.front(), 1);
         on_publish(std::make_shared<Connection>(), "waiting");
     });
@@ -158,11 +166,12 @@ int main() {
 // prints: paused at 90
 // prints: paused at 90
 // prints: resumed at 50
-// prints: paused at 100
-// prints: paused at 100
-// prints: resumed at 100
+// prints: resumed at 50
+// prints: paused at 180
+// prints: paused at 180
+// prints: resumed at 180
 // prints: rejected waiting
-// prints: resumed at 100
+// prints: resumed at 180
 // prints: shrunk to 7
 // prints: rejected late
 // prints: stopped at 100 %
