@@ -71,10 +71,9 @@ impl<S: Store> Group<S> {
     }
 
     /// Whether a low-watermark notification waits at any parent, or a reservation has recently lacked memory there. It
-    /// takes locks that all groups share, so only ticks and shortage events call it, and `sent` uses their result.
+    /// takes locks that all groups share, so each tick calls it once, and `sent` uses that result.
     pub(super) fn is_parent_awaited(&self) -> bool {
         self.read_ahead_pause.is_active(self.timer.now())
-            || self.has_unmet_reservation()
             || self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
     }
 

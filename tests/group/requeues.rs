@@ -242,6 +242,39 @@ fn a_notification_that_ends_between_two_ticks_costs_no_postponed_bodies() {
     assert_eq!(released(&host, queue), 0);
 }
 
+/// The sweep would release them too, but a brief peak is usually over by then.
+#[test]
+fn a_reservation_during_a_brief_peak_costs_only_the_postponed_bodies() {
+    for ticks in [0, 1] {
+        let (broker, mut host) = reclaiming(LIMIT);
+        let [slow, busy] = [(); 2].map(|()| add_worker(&mut host));
+        assert_eq!(kept_of(&mut host, slow, 50), 50);
+        let peak = broker.try_acquire(75 * PERCENT).unwrap();
+        assert_eq!(kept_of(&mut host, busy, 1), 1);
+        assert!(broker.try_acquire(30 * PERCENT).is_err());
+        host.tick(ticks);
+        host.ready();
+        assert_eq!(released(&host, busy), 1);
+        drop(peak);
+        host.tick(2);
+        assert_eq!(released(&host, slow), 0, "the peak lasted {ticks} ticks");
+    }
+}
+
+#[test]
+fn many_hung_consumers_do_not_delay_the_release_for_a_reservation() {
+    let (broker, mut host) = reclaiming(LIMIT);
+    for queue in [(); 2000].map(|()| host.add(OVERHEAD + 1)) {
+        assert_eq!(kept_of(&mut host, queue, 1), 1);
+    }
+    broker.increase(55 * PERCENT).unwrap();
+    let worker = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, worker, 50), 50);
+    let producer = Producer::waits(&broker, LIMIT - broker.bytes() as u64 + 10 * KIB);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
 /// Each of two tenants has a group with 100 postponed bodies, and no cache for which it would be woken.
 #[test]
 fn a_reservation_wakes_the_sleeping_groups_whose_postponed_bodies_it_needs() {
