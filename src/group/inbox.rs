@@ -152,11 +152,6 @@ impl Inbox {
         sync::lock(&self.events).policy = policy;
     }
 
-    /// Returns whether a parent has refused a reservation since the last `take_refusal`.
-    pub fn has_refusal(&self) -> bool {
-        sync::lock(&self.events).has_refusal
-    }
-
     /// Returns whether a parent has refused a reservation since the last call.
     pub fn take_refusal(&self) -> bool {
         take(&mut sync::lock(&self.events).has_refusal)

@@ -22,7 +22,7 @@
 use super::queue::Queue;
 use super::read_ahead::is_awaited;
 use super::reclaim::MAX_RELEASES_PER_CALL;
-use super::rules::EVICTION_PERCENT;
+use super::rules::{EVICTION_PERCENT, MAX_STEPS_PER_CALL};
 use super::weights::base_quota;
 use super::{Group, PagingPolicy, QueueId};
 use crate::cursor::Store;
@@ -75,11 +75,6 @@ impl<S: Store> Group<S> {
     pub(super) fn is_parent_awaited(&self) -> bool {
         self.read_ahead_pause.is_active(self.timer.now())
             || self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
-    }
-
-    /// Whether a reservation lacks memory at any parent, or was refused too recently for a tick to start the pause.
-    pub(super) fn has_unmet_reservation(&self) -> bool {
-        self.inbox.has_refusal() || self.parents.iter().any(|parent| parent.watch.has_refusal_or_shortage())
     }
 }
 
@@ -152,7 +147,10 @@ impl<S: Store> Queue<S> {
             return false;
         }
         self.suspended_sweeps_left = SUSPENDED_SWEEPS;
-        self.release_kept(self.last_postponed, MAX_RELEASES_PER_CALL) > 0
+        // Only a waiting reservation has a timeout that justifies the longer pause.
+        let is_urgent = self.cursor.usage().shortage_of_oldest().is_some();
+        let max = if is_urgent { MAX_RELEASES_PER_CALL } else { MAX_STEPS_PER_CALL };
+        self.release_kept(self.last_postponed, max) > 0
     }
 
     /// Whether a reservation or a low-watermark notification lacks memory at the queue's own limit.

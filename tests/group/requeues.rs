@@ -251,7 +251,7 @@ fn a_reservation_during_a_brief_peak_costs_only_the_postponed_bodies() {
         assert_eq!(kept_of(&mut host, slow, 50), 50);
         let peak = broker.try_acquire(75 * PERCENT).unwrap();
         assert_eq!(kept_of(&mut host, busy, 1), 1);
-        assert!(broker.try_acquire(30 * PERCENT).is_err());
+        Producer::waits(&broker, 30 * PERCENT);
         host.tick(ticks);
         host.ready();
         assert_eq!(released(&host, busy), 1);
@@ -331,17 +331,42 @@ fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
 
 #[test]
 fn more_postponed_bodies_than_one_call_releases_do_not_block_a_notification_at_the_queue_limit() {
-    let broker = filled(8192 * MIB, 55);
+    let broker = filled(1024 * MIB, 55);
     let mut host = group_below(&broker, 50);
-    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(360 * MIB));
-    host.push(queue, 24_000);
-    send(&mut host, queue, 24_000);
-    broker.decrease(4096 * MIB).unwrap();
+    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(64 * MIB));
+    assert_eq!(kept_of(&mut host, queue, 4000), 4000);
+    broker.decrease(512 * MIB).unwrap();
     let producer = Producer::pauses_until_below(host.group.usage(queue).unwrap(), 1);
-    host.ready();
-    assert_eq!(released(&host, queue), 16_384);
     host.tick(100);
     assert_eq!(producer.result(), Some(Ok(())));
+}
+
+#[test]
+fn a_reservation_at_the_queue_limit_gets_thousands_of_postponed_bodies_without_a_tick() {
+    let mut host = group_below(&filled(1024 * MIB, 55), 50);
+    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(64 * MIB));
+    assert_eq!(kept_of(&mut host, queue, 4000), 4000);
+    let producer = Producer::waits(host.group.usage(queue).unwrap(), 63 * MIB);
+    host.ready();
+    assert_eq!(producer.result(), Some(Ok(())));
+}
+
+/// Otherwise, the offline cache would stay larger, and refuse the same size again once the bodies have returned.
+#[test]
+fn a_reservation_that_evictions_can_serve_costs_no_postponed_bodies_in_next_ready() {
+    for waits in [false, true] {
+        let (broker, mut host) = reclaiming(LIMIT);
+        host.add_cached(6500);
+        let queue = add_worker(&mut host);
+        assert_eq!(kept_of(&mut host, queue, 50), 50);
+        if waits {
+            Producer::waits(&broker, 40 * PERCENT);
+        } else {
+            assert!(broker.try_acquire(40 * PERCENT).is_err());
+        }
+        host.ready();
+        assert_eq!(released(&host, queue), 0, "waits: {waits}");
+    }
 }
 
 #[test]
@@ -353,7 +378,7 @@ fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
             host.push(queue, 50);
             let sequence = host.hold(queue, 50)[0];
             start_producer(if is_at_queue_limit { host.group.usage(queue).unwrap() } else { &broker });
-            host.tick(if is_at_queue_limit { 0 } else { 1 });
+            host.tick(if is_at_queue_limit { 0 } else { 2 });
             host.group.sent(queue, sequence).unwrap();
             assert_eq!(released(&host, queue), 1);
         }
