@@ -359,6 +359,7 @@ fn a_reservation_that_evictions_can_serve_costs_no_postponed_bodies_in_next_read
         host.add_cached(6500);
         let queue = add_worker(&mut host);
         assert_eq!(kept_of(&mut host, queue, 50), 50);
+        host.tick(1);
         if waits {
             Producer::waits(&broker, 40 * PERCENT);
         } else {
