@@ -108,12 +108,19 @@ class Broker {
         loop_.start_timer([this] {                          // every 10 ms
             core_.group.tick();
             deduplication_.on_timer();
+            watch_wall_clock();
             transient_ids_.on_timer(); // for transient messages
             transients_.on_timer();    // for transient messages
             send_timeout_.on_timer();
             stalls_.tick(core_.group);
             dispatch();
         });
+    }
+
+    // The next commit of a key would correct the saved times too, but a restart may come first.
+    void watch_wall_clock() {
+        const auto previous = std::exchange(wall_clock_, std::chrono::system_clock::now());
+        if (wall_clock_ < previous && !core_.is_stopping) core_.writer.submit(CorrectKeyTimes{}, [](const auto&, Outcome) {});
     }
 
     // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.
@@ -159,6 +166,7 @@ class Broker {
     Producers producers_{core_, deduplication_, transients_, transient_ids_};
     Consumers consumers_{core_, transients_, send_timeout_};
     Queues queues_;
+    std::chrono::system_clock::time_point wall_clock_ = std::chrono::system_clock::now();
     bool will_dispatch_ = false;
 };
 

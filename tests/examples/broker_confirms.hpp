@@ -92,6 +92,12 @@ TEST_CASE("a_duplicate_is_not_confirmed_if_its_original_is_not_stored") {
     rig.remove_queue("deleted");
     disk::flushes_hang = false;
     for (const Pipeline* pipeline : {&first, &second}) pipeline->expect({Outcome::rejected, Outcome::rejected});
+    rig.subscribe("q");
+    publish_orders(rig, "q", 1, 1); // its ID was forgotten, so a copy that fits is stored
+    rig.wait_for_stored(2);
+    CHECK_EQUAL(rig.broker->history_stats().live, 0);
+    CHECK_EQUAL(rig.broker->history_stats().duplicates, 2);
+    rig.expect_deliveries("q", 1, 1);
 }
 
 TEST_CASE("confirms_that_wait_during_an_outage_apply_backpressure") {

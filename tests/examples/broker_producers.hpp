@@ -90,9 +90,18 @@ TEST_CASE("a_producer_that_leaves_just_after_its_grant_leaks_no_quota") {
         producer = rig.broker->producers().add([] {});
         CHECK(!rig.broker->producers().publish(producer, rig.id("q"), order(2), rig.count_outcome()));
     });
+    rig.run([&] { // this one leaves before its grant
+        const ProducerId impatient = rig.broker->producers().add([] {});
+        CHECK(!rig.broker->producers().publish(impatient, rig.id("q"), order(3), rig.count_outcome()));
+        rig.broker->producers().remove(impatient);
+    });
     rig.purge("q", [&](Outcome) { rig.broker->producers().remove(producer); }); // runs before the grant's event
-    wait_until([&] { return rig.unknown == 1; });
+    wait_until([&] { return rig.unknown == 2; });
     rig.expect_empty_store();
+    CHECK_EQUAL(rig.broker->history_stats().live, 0);
+    rig.subscribe("q");
+    publish_orders(rig, "q", 2, 3); // neither resend is taken for a duplicate
+    rig.expect_deliveries("q", 2, 3);
 }
 
 TEST_CASE("the_disk_quota_pauses_producers_and_survives_a_restart") {

@@ -9,6 +9,10 @@ use queuecore::history::{Key, Record};
 use rusqlite::Connection;
 use std::time::SystemTime;
 
+/// Queries for `is_ahead`. The first is cheap. Only files from before 0.2.12 need the second, which scans the table.
+pub const NEWEST_ROW: &str = "SELECT ifnull((SELECT time FROM keys ORDER BY total DESC LIMIT 1), 0)";
+pub const ANY_ROW: &str = "SELECT ifnull(max(time), 0) FROM keys";
+
 pub struct KeyLog {
     window_ns: i64,
     max_keys: u64,
@@ -24,6 +28,9 @@ impl KeyLog {
         if keys.is_empty() {
             return Ok(());
         }
+        if KeyLog::is_ahead(connection, NEWEST_ROW)? {
+            KeyLog::correct_times(connection)?;
+        }
         let prepare = |sql| connection.prepare_cached(sql);
         let saved: u64 =
             prepare("SELECT ifnull(max(total), 0) FROM keys")?.query_one([], |row| row.get(0))?;
@@ -35,6 +42,20 @@ impl KeyLog {
         .execute([now - self.window_ns])?;
         prepare("INSERT INTO keys VALUES (?, ?, ?)")?.execute((total, now, keys.as_flattened()))?;
         Ok(())
+    }
+
+    /// Returns whether a saved time is ahead of the wall clock.
+    pub fn is_ahead(connection: &Connection, query: &str) -> rusqlite::Result<bool> {
+        let time: i64 = connection.prepare_cached(query)?.query_one([], |row| row.get(0))?;
+        Ok(time > wall_clock())
+    }
+
+    /// After the wall clock has been set back, rows from the future would stop the cleanup, and every restart would
+    /// revive their IDs. They cannot be newer than the row that follows them, so they get its time, or else the present.
+    pub fn correct_times(connection: &Connection) -> rusqlite::Result<()> {
+        let sql = "UPDATE keys SET time = ifnull((SELECT time FROM keys
+            WHERE total > (SELECT max(total) FROM keys WHERE time > ?1) ORDER BY total LIMIT 1), ?1) WHERE time > ?1";
+        connection.execute(sql, [wall_clock()]).map(drop)
     }
 
     pub fn load(

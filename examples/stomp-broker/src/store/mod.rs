@@ -71,7 +71,18 @@ impl Store {
                 errors::SALVAGE_ADVICE
             ));
         }
-        Ok(Store { database, keys: KeyLog::new(options) })
+        let mut store = Store { database, keys: KeyLog::new(options) };
+        store.correct_key_times(key_log::ANY_ROW)?;
+        Ok(store)
+    }
+
+    /// Ignores temporary errors, because a broker has to run on a full disk in order to be drained.
+    fn correct_key_times(&mut self, query: &str) -> rusqlite::Result<()> {
+        let result = with_io_errors(|| match KeyLog::is_ahead(self.database.connection(), query)? {
+            true => self.database.transact(KeyLog::correct_times),
+            false => Ok(()),
+        });
+        result.or_else(|error| if errors::is_temporary(&error) { Ok(()) } else { Err(error) })
     }
 
     /// Opens a connection for `read_page` or `warn_while_full`.

@@ -9,16 +9,18 @@
 
 use super::errors::{explain, is_temporary, with_io_errors};
 use super::full_store::IS_DISK_FULL;
+use super::key_log::NEWEST_ROW;
 use super::{Insert, Position, Row, Store};
 use crate::{Result, log};
 use rusqlite::ErrorCode;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
 /// Limits the deletes of one commit, so that a bulk ACK does not delay the receipts of other clients. The write budget
@@ -95,7 +97,7 @@ struct Lanes {
 impl Lanes {
     fn run(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<()> {
         let mut backoff = MIN_BACKOFF;
-        while self.receive(inbox) {
+        while self.receive(inbox)? {
             if self.try_commit(self.inserts.len(), self.next_deletes())? {
                 self.failures.resolve("writes have resumed");
                 IS_DISK_FULL.store(false, Ordering::Relaxed);
@@ -112,11 +114,10 @@ impl Lanes {
 
     /// Takes whatever is waiting. No timer is needed: the changes that arrive during one commit form the next batch.
     /// Returns false once the `Writer` has been dropped.
-    fn receive(&mut self, inbox: &Receiver<Change>) -> bool {
+    fn receive(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<bool> {
         loop {
             let is_idle = self.inserts.is_empty() && self.deletes.is_empty();
-            let next = if is_idle { inbox.recv().map_err(TryRecvError::from) } else { inbox.try_recv() };
-            match next {
+            match inbox.recv_timeout(if is_idle { IDLE_TIMEOUT } else { Duration::ZERO }) {
                 Ok(Change::Insert(insert)) => self.inserts.push(insert),
                 Ok(Change::Delete(row)) => self.deletes.push(row),
                 Ok(Change::Checkpoint { done }) => {
@@ -125,7 +126,9 @@ impl Lanes {
                     }
                     _ = done.send(());
                 }
-                Err(error) => return error == TryRecvError::Empty,
+                // The next commit of a key would correct the saved times too, but a restart may come first.
+                Err(RecvTimeoutError::Timeout) if is_idle => self.store.correct_key_times(NEWEST_ROW)?,
+                Err(error) => return Ok(error == RecvTimeoutError::Timeout),
             }
         }
     }
