@@ -5,6 +5,7 @@
 #include "stall_watch.hpp"
 #include <queuecore/read_pool.hpp>
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <ostream>
@@ -175,6 +176,34 @@ inline void write_histories(std::ostream& out, const std::map<std::string, qc_hi
     metrics.write("gauge", "remembered_ids", &qc_history_stats::remembered, "Erased IDs kept for deduplication.");
     metrics.write("counter", "duplicates_total", &qc_history_stats::duplicates, "Messages recognized as duplicates.");
     metrics.write("counter", "forgotten_early_total", &qc_history_stats::forgotten_early, "IDs dropped before they expired.");
+}
+
+// Measures for how long one ID has been the oldest live ID of a history. It ignores the ID's own time, which can be long
+// ago for an ID that a correct broker has only just recovered or received from a replica.
+class LiveIdWatch {
+  public:
+    // Call it on the history's thread, from the timer that calls gc().
+    template <typename History>
+    void tick(const History& history) {
+        const qc_entry oldest = history.next();
+        const auto now = std::chrono::steady_clock::now();
+        if (oldest != std::exchange(oldest_, oldest) || oldest == 0) since_ = now;
+        seconds_ = std::chrono::duration_cast<std::chrono::seconds>(now - since_).count();
+    }
+
+    // Returns the result of the last tick. Any thread may call it, because only this number is shared.
+    std::int64_t seconds() const { return seconds_; }
+
+  private:
+    qc_entry oldest_ = 0;
+    std::chrono::steady_clock::time_point since_;
+    std::atomic<std::int64_t> seconds_{0};
+};
+
+inline void write_oldest_live_ids(std::ostream& out, const std::map<std::string, std::int64_t>& histories) {
+    const Metrics<std::int64_t> metrics{out, "history", histories};
+    const auto age = [](std::int64_t seconds) { return seconds; };
+    metrics.write("gauge", "oldest_live_seconds", age, "How long the oldest live ID has been the oldest, or 0 if none is live.");
 }
 
 } // namespace example

@@ -254,6 +254,23 @@ TEST_CASE("the_memory_wait_alert_fires_for_starved_queues_but_not_after_credit_i
     });
 }
 
+TEST_CASE("ids_and_counts") {
+    simulate("short_write_outage", [](Watched& broker) { broker.deduplicate(295 * second); });
+    simulate("long_write_outage", [](Watched& broker) { broker.deduplicate(6 * minute); });
+    simulate("restart_resumes_old_write", [](Watched& broker) {
+        const qc_record saved{qc_key{{1}}, 0, 0, 1}; // it was live ten minutes ago
+        broker.history.restore(&saved, 1, 10 * minute, std::chrono::steady_clock::now());
+        const qc_entry resumed = broker.insert_id("resumed", std::chrono::minutes(10));
+        broker.world.schedule.after(minute, [&broker, resumed] { CHECK(broker.history.erase(resumed)); });
+        broker.deduplicate();
+    });
+    simulate("one_id_leaks", [](Watched& broker) {
+        broker.deduplicate();
+        broker.at_onset([&broker] { broker.insert_id("leaked"); });
+    });
+    simulate("bytes_released_twice", [](Watched& broker) { broker.every(second, [&broker] { broker.write_budget.decrease(1'000); }); });
+}
+
 TEST_CASE("write_budgets") {
     simulate("bursts_fill_write_budget", [](Watched& broker) {
         broker.every(4 * minute, [&broker] {

@@ -37,6 +37,8 @@ HEALTHY: dict[str, list[str]] = {
     "unrelated_rejections": [],
     "most_messages_rejected": [],
     "everything_put_back": [],
+    "short_write_outage": [],
+    "restart_resumes_old_write": [],
     "large_messages": ["ShortPages"],
     "rare_polls": ["ShortPages"],
     "large_prefetch": ["ProducerWaitsLong"],
@@ -92,6 +94,9 @@ INCIDENTS: dict[str, list[str]] = {
     "hung_consumer_recovers": ["ConsumerStalled"],
     "hung_consumer_is_disconnected": ["ConsumerStalled"],
     "rejecting_consumer_leaves": ["ConsumerStalled"],
+    "long_write_outage": ["IdStaysLive"],
+    "one_id_leaks": ["IdStaysLive"],
+    "bytes_released_twice": ["CountIsNegative"],
 }
 # In these incidents, ConsumerStalled must have resolved by minute 12. In all others, it must fire without a gap from then on.
 RESOLVED = {"hung_consumer_recovers", "hung_consumer_is_disconnected", "rejecting_consumer_leaves"}
@@ -119,7 +124,7 @@ def read_series(scrapes: Path, metrics: set[str]) -> dict[str, dict[str, list[st
         series, value = line.rsplit(" ", 1)
         if series == "scrape":
             scrape = int(value)
-        elif series.partition("{")[0] in metrics and (broker := re.search(r'\{(?:group|tracker)="(\w+)', series)):
+        elif series.partition("{")[0] in metrics and (broker := re.search(r'\{(?:group|tracker|history)="(\w+)', series)):
             brokers[broker[1]].setdefault(series, ["stale"] * SCRAPES)[scrape] = value
     return brokers
 

@@ -91,6 +91,21 @@ class Watched : public Broker {
         at_onset([this] { memory.increase(memory.limit()); });
     }
 
+    // Inserts an ID with each tick, and erases it once its write has committed. No write commits during the outage.
+    void deduplicate(Nanoseconds outage = 0) {
+        every(tick, [this, outage, now = Nanoseconds{0}, pending = std::vector<qc_entry>()]() mutable {
+            now += tick;
+            if (now < minute || now >= minute + outage) {
+                for (const qc_entry entry : std::exchange(pending, {})) CHECK(history.erase(entry));
+            }
+            pending.push_back(insert_id(std::to_string(now)));
+        });
+    }
+    qc_entry insert_id(const std::string& id, std::chrono::seconds age = {}) {
+        const auto now = std::chrono::steady_clock::now();
+        return history.insert(queuecore::key_from_bytes(id, qc_key{}), 0, now - age, now).entry;
+    }
+
     void print_scrapes(const std::string& name) {
         for (Nanoseconds now = 0, blocked_until = 0; now <= 20 * minute; now += tick) {
             if (now < blocked_until) {
@@ -99,6 +114,7 @@ class Watched : public Broker {
                 const Count reads_before = first_group().stats().fetches;
                 run(tick);
                 watch_.tick(first_group());
+                live_ids_.tick(history);
                 blocked_until = now + (first_group().stats().fetches - reads_before) * blocking_read_;
             }
             if (now % (15 * second) != 0) continue;
@@ -110,13 +126,16 @@ class Watched : public Broker {
             write_read_causes(std::cout, {{name, first_group().read_causes()}});
             write_missing_messages(std::cout, {{name, first_group().missing_messages()}});
             write_trackers(std::cout, {{name, memory.stats()}, {name + "-writes", write_budget.stats()}});
+            write_oldest_live_ids(std::cout, {{name, live_ids_.seconds()}});
         }
     }
 
     queuecore::Usage write_budget{16 * MiB};
+    queuecore::ChronoHistory<> history{std::chrono::minutes(15)};
 
   private:
     StallWatch watch_;
+    LiveIdWatch live_ids_;
     std::deque<Producer> producers_;
     Nanoseconds blocking_read_ = 0;
 };
