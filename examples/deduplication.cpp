@@ -1,5 +1,5 @@
 // A stored queue that keeps each ID live until its message is acknowledged, and confirms a duplicate only once its original
-// is stored. broker/deduplication.hpp is simpler, but detects duplicates only within the window.
+// is stored. history.cpp is simpler, but detects duplicates only within the window.
 #include <queuecore/owning.hpp>
 
 #include <iostream>
@@ -19,8 +19,8 @@ const qc_queue_id queue = [] {
 const qc_key secret{{42}}; // in a broker: 16 bytes from getrandom(), generated once and stored
 
 qc_key key_of(const std::string& producer, const std::string& id) {
-    // The length keeps producer "a" with ID "bc" apart from producer "ab" with ID "c".
-    return queuecore::key_from_bytes(std::to_string(producer.size()) + ':' + producer + id, secret);
+    // Nesting keeps producer "a" with ID "bc" apart from producer "ab" with ID "c". Give a message without an ID no key.
+    return queuecore::key_from_bytes(id, queuecore::key_from_bytes(producer, secret));
 }
 
 queuecore::ChronoHistory<std::uint64_t> history = [] { // maps each key to its sequence number

@@ -1,40 +1,51 @@
 #include <queuecore.h>
+#include <stdbool.h>
 #include <stdio.h>
+#include <string.h>
 
 #define SECOND 1000000000LL
 
-static const char *names[] = {"new", "live duplicate", "duplicate of an erased message"};
+static const qc_key secret = {{42}}; /* in a broker: 16 bytes from getrandom(), generated once and stored */
 
-/* The value 7 is yours, for example the message's sequence number. The window starts at the first time; the second one
- * is now, on a monotonic clock of yours. They differ only for messages from elsewhere. */
-static void publish(qc_history *history, const qc_key *id, int64_t now) {
+/* Returns the answer to the producer. `now` is in nanoseconds of a monotonic clock. A message without an ID gets no key,
+ * so store it without these calls. */
+static const char *publish(qc_history *history, const char *queue, const char *id, int64_t now, bool write_succeeds) {
+    qc_key queue_secret, key; /* IDs are unique per queue, so each queue has its own secret */
     qc_lookup lookup;
-    if (qc_history_insert(history, id, 7, now, now, &lookup) != QC_OK) {
-        puts(qc_last_error()); /* reject the message */
-        return;
+    /* The value 7 is yours, for example the message's sequence number. The window starts at the first of the two times,
+     * which differ only for messages from elsewhere. */
+    if (qc_key_from_bytes(queue, strlen(queue), &secret, &queue_secret) != QC_OK ||
+        qc_key_from_bytes(id, strlen(id), &queue_secret, &key) != QC_OK ||
+        qc_history_insert(history, &key, 7, now, now, &lookup) != QC_OK) {
+        return "rejected"; /* it is no duplicate; qc_last_error() has the reason, such as a full history */
     }
-    puts(names[lookup.before]);
-    /* Erase a new ID once its message is stored, or it never expires. If the write fails, call qc_history_forget(). */
-    if (lookup.before == QC_ABSENT) qc_history_erase(history, lookup.entry);
+    if (lookup.before == QC_LIVE) return "pending"; /* give this copy the outcome of the original's write */
+    if (lookup.before == QC_REMEMBERED) return "duplicate";
+
+    /* Write the message here. Its ID stays live until the outcome is known, and never expires in that state. */
+    if (write_succeeds) qc_history_erase(history, lookup.entry);
+    else qc_history_forget_key(history, &key, &lookup); /* or the retry of a lost message would be confirmed and dropped */
+    return write_succeeds ? "stored" : "rejected";
 }
 
 int main(void) {
     qc_history *history;
-    qc_key id = {{0x42}}; /* use qc_key_from_bytes() if clients choose the IDs */
     int more = 1;
 
     /* Remember each message ID for 300 seconds. */
     if (qc_history_create(300 * SECOND, NULL, &history) != QC_OK) return puts(qc_last_error()), 1;
-    publish(history, &id, 0);
-    publish(history, &id, 10 * SECOND); /* the producer sends it again */
+    puts(publish(history, "orders", "order-113", 0, false));
+    puts(publish(history, "orders", "order-113", 10 * SECOND, true));
+    puts(publish(history, "orders", "order-113", 20 * SECOND, true)); /* the producer has missed the confirm */
 
     /* Free the memory of old IDs from a timer, whether or not messages arrive. */
     while (more) qc_history_gc(history, 400 * SECOND, 1000, NULL, &more);
-    publish(history, &id, 400 * SECOND);
+    puts(publish(history, "orders", "order-113", 400 * SECOND, true));
 
     qc_history_destroy(history);
     return 0;
 }
-// prints: new
-// prints: duplicate of an erased message
-// prints: new
+// prints: rejected
+// prints: stored
+// prints: duplicate
+// prints: stored

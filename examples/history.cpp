@@ -1,11 +1,68 @@
-// Detects a retried publish, and carries the IDs over to a replica and across a restart.
+// Deduplicates the publishes to durable queues, and copies a history to a replica and across a restart.
 #include <queuecore.hpp>
 
+#include <functional>
 #include <iostream>
+#include <map>
 #include <sstream>
 
+// [program]
+using Clock = std::chrono::steady_clock; // never the wall clock, whose steps would expire or prolong IDs
+using Key = std::optional<qc_key>;
+using Done = std::function<void(bool is_stored)>; // call it once, on the history's thread; it must not throw
+
+class Deduplicator { // one for all queues
+  public:
+    Deduplicator(Clock::duration window, const qc_history_options& options, const qc_key& secret)
+        : history(window, options), secret_(secret) {}
+
+    Key key_of(std::string_view queue, std::string_view id) const {
+        if (id.empty()) return std::nullopt; // or all messages without an ID would be duplicates of the first
+        return queuecore::key_from_bytes(id, queuecore::key_from_bytes(queue, secret_));
+    }
+
+    // Call it as soon as a message arrives. If it returns true, drop the message: `confirm` gets its original's outcome.
+    bool absorb_duplicate(const Key& key, const Done& confirm) {
+        if (!key) return false;
+        const auto id = history.find(*key, Clock::now());
+        if (id.before == QC_LIVE) duplicates_.emplace(id.entry, confirm); // the original's write may yet fail
+        if (id.before == QC_REMEMBERED) confirm(true);                    // the original is stored
+        return id.is_duplicate();
+    }
+
+    // Call it once the message has passed backpressure. It calls `write` only for a new message that it accepts, so
+    // release the bytes of any other. `write` submits the message and its key, and reports the outcome to its argument.
+    void publish(const Key& key, const Done& confirm, const std::function<void(Done)>& write) {
+        if (!key) return write(confirm);
+        if (absorb_duplicate(key, confirm)) return; // another copy has arrived during the wait
+        const auto id = history.insert(*key, 0, Clock::now());
+        if (id.is_full()) return confirm(false); // it is no duplicate, so the producer has to send it again
+        try {
+            write([this, key, id, confirm](bool is_stored) { finish(*key, id.entry, confirm, is_stored); });
+        } catch (...) {
+            history.forget_key(*key); // the write was not submitted, and a live ID never expires
+            throw;
+        }
+    }
+
+    void on_timer() { history.gc(Clock::now(), 1000); } // for example every 100 ms
+
+    queuecore::ChronoHistory<std::uint64_t> history;
+
+  private:
+    void finish(const qc_key& key, qc_entry entry, const Done& confirm, bool is_stored) {
+        if (is_stored) history.erase(entry); // only now may a duplicate be confirmed
+        else history.forget_key(key);        // or the retry of a lost message would be confirmed and dropped
+        confirm(is_stored);
+        while (const auto duplicate = duplicates_.extract(entry)) duplicate.mapped()(is_stored);
+    }
+
+    const qc_key secret_;
+    std::multimap<qc_entry, Done> duplicates_; // the confirms that wait for each pending write
+};
+// [program]
+
 using namespace std::chrono_literals;
-using Clock = std::chrono::steady_clock;
 using History = queuecore::ChronoHistory<std::uint64_t>; // the value is the message's sequence number
 
 const qc_key secret{{42}}; // in a broker: 16 bytes from getrandom(), generated once and stored
@@ -25,17 +82,23 @@ History new_history() {
     return History(5min, options);
 }
 
-void detect_a_retry() {
-    // [retry]
-    queuecore::ChronoHistory<int> history{5min};
-    const qc_key key = queuecore::key_from_bytes("order-113", secret);
-    const auto now = std::chrono::steady_clock::now();
-    const auto first = history.insert(key, 0, now);        // the ID is live
-    if (!first.is_duplicate()) history.erase(first.entry); // the ID is remembered
-
-    std::cout << history.find(key, now + 2min).is_duplicate() << '\n'; // true
-    std::cout << history.find(key, now + 6min).is_duplicate() << '\n'; // false
-    // [retry]
+void detect_retries() {
+    Deduplicator ids(5min, {}, secret);
+    std::vector<Done> writes; // stands in for your store
+    const auto send = [&](const char* copy) {
+        const Key key = ids.key_of("orders", "order-113");
+        const Done confirm = [copy](bool is_stored) { std::cout << copy << (is_stored ? ": confirmed\n" : ": rejected\n"); };
+        if (ids.absorb_duplicate(key, confirm)) return;
+        // A broker applies backpressure here.
+        ids.publish(key, confirm, [&](const Done& done) { writes.push_back(done); });
+    };
+    send("original");
+    send("retry during the write");
+    writes.back()(false);
+    send("retry after the failure");
+    writes.back()(true);
+    send("retry after the commit");
+    std::cout << writes.size() << " writes\n";
 }
 
 // Calls `visit` with each record that exists now. It works in slices, between which a broker can handle other events.
@@ -77,8 +140,7 @@ void load(History& history, std::istream& file, Clock::time_point now, std::int6
 }
 
 int main() {
-    std::cout << std::boolalpha;
-    detect_a_retry();
+    detect_retries();
 
     // Message 6 is stored. Two minutes later, message 7 arrives, and the broker fails before it is written.
     const Clock::time_point failure(9000s), boot(10s);
@@ -101,9 +163,13 @@ int main() {
     std::cout << "restarted: " << verdict(restarted, "stored", boot + 119s) << ", then "
               << verdict(restarted, "stored", boot + 121s) << '\n'
               << "the unwritten message: " << verdict(restarted, "unwritten", boot) << '\n';
+    return 0;
 }
-// prints: true
-// prints: false
+// prints: original: rejected
+// prints: retry during the write: rejected
+// prints: retry after the failure: confirmed
+// prints: retry after the commit: confirmed
+// prints: 2 writes
 // prints: replica: 1 live, 1 remembered, duplicate, then new
 // prints: restarted: duplicate, then new
 // prints: the unwritten message: new

@@ -11,21 +11,25 @@ fn main() -> queuecore::Result<()> {
     // This heap returns the memory of expired IDs to the operating system.
     let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::system()?)?;
     let secret = [42; 16]; // in a broker: random bytes, generated once and stored
-    let key = key_from_bytes(b"order-113", &secret);
+    // IDs are unique per queue, so each queue has its own secret. A message without an ID gets no key.
+    let key = key_from_bytes(b"order-113", &key_from_bytes(b"orders", &secret));
 
-    for now in [0, 2 * MINUTE, 6 * MINUTE] {
-        let lookup = history.insert(&key, 0, now, now)?;
+    for (now, write_succeeds) in [(0, false), (MINUTE, true), (2 * MINUTE, true), (7 * MINUTE, true)] {
+        let lookup = history.insert(&key, 0, now, now)?; // after an error, such as a full history, reject the message
         if lookup.is_duplicate() {
-            println!("duplicate"); // confirm it only once the original is stored
-        } else if let Some(entry) = lookup.entry {
-            println!("new");
-            // Once the message is stored, its ID is remembered until the window ends. If the write fails, use `forget`.
-            history.erase(entry)?;
+            println!("duplicate"); // if the original is still live, wait for the outcome of its write
+        } else if write_succeeds && let Some(entry) = lookup.entry {
+            history.erase(entry)?; // only once the message is stored; the ID is remembered until its window ends
+            println!("stored");
+        } else {
+            history.forget_key(&key); // or the retry of a lost message would be confirmed and dropped
+            println!("rejected");
         }
         history.gc(now, 1000); // a broker calls this from a timer
     }
     Ok(())
 }
-// prints: new
+// prints: rejected
+// prints: stored
 // prints: duplicate
-// prints: new
+// prints: stored

@@ -9,10 +9,15 @@ use siphasher::sip128::SipHasher24;
 /// `secret` is 16 random bytes that clients never see, so that they cannot find two IDs with one key. Keep it
 /// as long as the keys.
 ///
+/// A key must include whatever its ID is unique within, so use the key of the queue's name as the secret for that
+/// queue's IDs, and nest a producer's name in the same way. Give a message without an ID no key, or all such messages
+/// would be duplicates of the first.
+///
 /// ```
 /// use queuecore::history::key_from_bytes;
 /// # let secret = [7; 16];
-/// assert_ne!(key_from_bytes(b"order-1", &secret), key_from_bytes(b"order-2", &secret));
+/// let key_of = |queue: &[u8], id: &[u8]| key_from_bytes(id, &key_from_bytes(queue, &secret));
+/// assert_ne!(key_of(b"1", b"23"), key_of(b"12", b"3"));
 /// ```
 pub fn key_from_bytes(id: &[u8], secret: &[u8; 16]) -> Key {
     SipHasher24::new_with_key(secret).hash(id).as_bytes()

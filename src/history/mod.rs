@@ -11,14 +11,14 @@
 //!
 //! let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::system()?)?;
 //! let secret = [42; 16]; // in a broker: random bytes, made once and stored
-//! let (key, now) = (key_from_bytes(b"order-17", &secret), 0);
+//! let (key, now) = (key_from_bytes(b"order-17", &key_from_bytes(b"orders", &secret)), 0); // IDs are unique per queue
 //! # let write_to_store = || std::io::Result::Ok(());
-//! let lookup = history.insert(&key, 0, now, now)?;
+//! let lookup = history.insert(&key, 0, now, now)?; // after an error, such as `Error::Full`, reject the message
 //! match (lookup.before, lookup.entry) {
 //!     // A live key never expires, so erase or forget each new one.
 //!     (Presence::Absent, Some(entry)) => match write_to_store() {
-//!         Ok(()) => history.erase(entry)?,  // remembers the key until its window ends; confirm the message
-//!         Err(_) => history.forget(entry)?, // lets the producer's retry through; reject the message
+//!         Ok(()) => history.erase(entry)?, // remembers the key until its window ends; confirm the message
+//!         Err(_) => _ = history.forget_key(&key), // lets the producer's retry through; reject the message
 //!     },
 //!     // This entry is the original's, whose write is pending. Give the duplicate the outcome of that write.
 //!     (Presence::Live, _) => {}
@@ -434,7 +434,7 @@ impl History {
         Ok(())
     }
 
-    /// Removes a live message without remembering it, for example when it could not be stored.
+    /// Removes a live message without remembering it. After a failed write, prefer [`forget_key`](Self::forget_key).
     ///
     /// # Errors
     /// [`Error::NotFound`] if it is not live.
@@ -445,8 +445,9 @@ impl History {
         Ok(())
     }
 
-    /// Removes a key, live or remembered, so that a retry is accepted: for a message whose write was aborted, and that a purge
-    /// may have erased meanwhile. Returns what was known of it.
+    /// Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed, which
+    /// works even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too,
+    /// or a restart restores it. Returns what was known of it.
     pub fn forget_key(&mut self, key: &Key) -> Lookup {
         self.moves.restart();
         let home = self.index.home(self.hash.of(key));
