@@ -117,10 +117,10 @@ class Broker {
         });
     }
 
-    // The next commit of a key would correct the saved times too, but a restart may come first.
+    // After the clock has been set back, any commit corrects the key log. An idle broker makes one that changes nothing else.
     void watch_wall_clock() {
         const auto previous = std::exchange(wall_clock_, std::chrono::system_clock::now());
-        if (wall_clock_ < previous && !core_.is_stopping) core_.writer.submit(CorrectKeyTimes{}, [](const auto&, Outcome) {});
+        if (wall_clock_ < previous && !core_.is_stopping) core_.writer.submit(ReserveSequences{0}, [](const auto&, Outcome) {});
     }
 
     // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.

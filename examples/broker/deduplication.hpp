@@ -48,7 +48,7 @@ class Deduplication {
             history_.erase(entry); // remembers the ID until its window ends
             tell_waiting_copies(key);
         } else {
-            history_.forget(entry); // or the retry of a lost message would be confirmed
+            history_.forget_key(key); // or the retry of a lost message would be confirmed
         }
         while (const auto follower = followers_.extract(key)) follower.mapped()(outcome);
     }

@@ -57,20 +57,12 @@ struct ReserveSequences {
     std::uint64_t last;
 };
 
-/// Submit it when the wall clock has been set back; see KeyLog::correct_times().
-struct CorrectKeyTimes {};
-
 struct Change {
     /// Deletes have their own lane in the writer, so that they can free a full store while an insert is being retried.
     /// A reservation joins them, because it needs no room either.
     enum Lane { writes, deletes };
 
-    Lane lane() const { return is<Insert>() || is<NameQueue>() || is<CorrectKeyTimes>() ? writes : deletes; }
-
-    template <typename What>
-    bool is() const {
-        return std::holds_alternative<What>(what);
-    }
+    Lane lane() const { return std::holds_alternative<Insert>(what) || std::holds_alternative<NameQueue>(what) ? writes : deletes; }
 
     /// The most bytes of messages that it inserts or deletes.
     std::uint64_t max_bytes() const {
@@ -80,7 +72,7 @@ struct Change {
         return 0;
     }
 
-    std::variant<NameQueue, Insert, Erase, EraseSlice, ReserveSequences, CorrectKeyTimes> what;
+    std::variant<NameQueue, Insert, Erase, EraseSlice, ReserveSequences> what;
     std::function<void(const Change&, Outcome)> on_done;
     std::uint64_t ticket = 0; ///< The store numbers each change at its first attempt, to recognize it in a retry.
 };

@@ -1,5 +1,8 @@
 // Saves deduplication keys, so that a retry is recognized after a restart. They are read only at startup, so each
 // commit appends all of its keys as one row, which costs far less than a row or an index entry per message.
+//
+// The wall clock can be set back, so a row counts as no newer than any later row. Otherwise, every restart would revive
+// the IDs from a period in which the clock was ahead. Rewriting all of their times instead could fail on a full disk.
 #ifndef EXAMPLE_STORE_KEY_LOG_HPP
 #define EXAMPLE_STORE_KEY_LOG_HPP
 
@@ -19,28 +22,28 @@ class KeyLog {
     static constexpr const char* schema = "CREATE TABLE keys (total INTEGER PRIMARY KEY, time, keys)";
 
     KeyLog(Sqlite& database, std::chrono::seconds window, std::uint64_t max_keys)
-        : database_(database), window_(window), max_keys_(max_keys) {}
+        : database_(database), window_(std::chrono::nanoseconds(window).count()), max_keys_(max_keys) {}
 
-    /// Call it inside the transaction that inserts the keys' messages. It also deletes rows that are no longer needed.
+    /// Call it inside every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
     void append(const std::vector<qc_key>& keys) {
-        if (keys.empty()) return;
-        if (is_in_future("SELECT time FROM keys ORDER BY total DESC LIMIT 1")) correct_times();
-        const std::uint64_t total = database_.number("SELECT max(total) FROM keys") + keys.size();
+        const std::int64_t now = wall_clock();
+        if (keys.empty()) return database_.run("UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1", now);
+        const std::uint64_t saved = database_.number("SELECT max(total) FROM keys"), total = saved + keys.size();
         const std::string bytes(reinterpret_cast<const char*>(keys.data()), keys.size() * sizeof(qc_key));
         database_.run("DELETE FROM keys WHERE total <= ?", total - std::min(total, max_keys_));
-        database_.run("DELETE FROM keys WHERE total IN (SELECT total FROM keys ORDER BY total LIMIT 4) AND time < ?", oldest_valid_time());
-        database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, wall_clock(), bytes);
+        if (marked_at_ < now - window_ || marked_at_ > now) {
+            expired_total_ = marked_at_ > now ? 0 : marked_total_;
+            marked_total_ = saved, marked_at_ = now;
+        }
+        database_.run("DELETE FROM keys WHERE total <= (SELECT max(total) FROM (SELECT total, time FROM keys ORDER BY total LIMIT 4)"
+                      " WHERE time < ? OR total <= ?)",
+                      now - window_, expired_total_);
+        database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, now, bytes);
     }
 
-    /// Scans the whole table.
-    bool has_future_times() { return is_in_future("SELECT max(time) FROM keys"); }
-
-    /// After the wall clock has been set back, rows from the future would stop the cleanup, and every restart would
-    /// revive their IDs. They cannot be newer than the row that follows them, so they get its time, or else the present.
-    void correct_times() {
-        database_.run("UPDATE keys SET time = ifnull((SELECT time FROM keys WHERE total > (SELECT max(total) FROM keys WHERE time > ?1)"
-                      " ORDER BY total LIMIT 1), ?1) WHERE time > ?1",
-                      wall_clock());
+    /// Returns whether the newest row is from the future. Any append() corrects that, even one without keys.
+    bool is_ahead() {
+        return static_cast<std::int64_t>(database_.number("SELECT time FROM keys ORDER BY total DESC LIMIT 1")) > wall_clock();
     }
 
     /// Receives the keys of one commit, and the present time on the clock of their records.
@@ -49,28 +52,38 @@ class KeyLog {
     /// Passes the keys that are still within the window to `restore`, oldest first.
     void load(const Restore& restore) {
         const std::int64_t now = wall_clock();
+        std::vector<std::int64_t> times{now}; // followed by those of the valid rows, newest first
+        std::uint64_t last_expired = 0;
+        database_.query("SELECT time, total FROM keys ORDER BY total DESC", [&](const Sqlite::Row& row) {
+            const auto time = std::min(static_cast<std::int64_t>(row.number(0)), times.back());
+            if (time < now - window_) last_expired = row.number(1);
+            else times.push_back(time);
+            return last_expired == 0;
+        });
         const auto on_row = [&](const Sqlite::Row& row) {
-            const std::string bytes = row.bytes(1);
+            const std::string bytes = row.bytes(0);
             std::vector<qc_record> records(bytes.size() / sizeof(qc_key));
             for (std::size_t i = 0; i < records.size(); ++i) {
                 std::memcpy(&records[i].key, bytes.data() + i * sizeof(qc_key), sizeof(qc_key));
-                records[i].inserted_at = std::min<std::int64_t>(row.number(0), now); // the clock may have been set back
+                records[i].inserted_at = times.back();
             }
             restore(records, now);
-            return true;
+            times.pop_back();
+            return !times.empty();
         };
-        database_.query("SELECT time, keys FROM keys WHERE time >= ? ORDER BY total", on_row, oldest_valid_time());
+        database_.query("SELECT keys FROM keys WHERE total > ? ORDER BY total", on_row, last_expired);
     }
 
   private:
     // The monotonic clock restarts at a reboot, so the rows have wall-clock times.
     static std::int64_t wall_clock() { return std::chrono::nanoseconds(std::chrono::system_clock::now().time_since_epoch()).count(); }
-    std::int64_t oldest_valid_time() const { return wall_clock() - window_.count(); }
-    bool is_in_future(const char* query) { return static_cast<std::int64_t>(database_.number(query)) > wall_clock(); }
 
     Sqlite& database_;
-    const std::chrono::nanoseconds window_;
+    const std::int64_t window_;
     const std::uint64_t max_keys_;
+    // Once per window, append() marks the newest row. A window later, the cleanup may delete up to it, whatever the times say.
+    std::uint64_t marked_total_ = 0, expired_total_ = 0;
+    std::int64_t marked_at_ = 0;
 };
 
 } // namespace example

@@ -7,6 +7,7 @@ settings, so they are among its own tests.
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import sqlite3
 import subprocess
@@ -111,7 +112,7 @@ class WrongClock(StoreTest):
 
     def future_rows(self, broker: StoreBroker) -> int:
         with connect(broker) as database:
-            return len(database.execute("SELECT 1 FROM keys WHERE time > ?", [time.time_ns()]).fetchall())
+            return len(database.execute("SELECT 1 FROM keys WHERE time > ?", [time.time_ns() + MONTH * 10**8]).fetchall())
 
     def accepted_after_restart(self, broker: StoreBroker, seconds_ahead: int) -> list[int]:
         broker.kill()
@@ -121,30 +122,32 @@ class WrongClock(StoreTest):
         return broker.drain(QUEUE)
 
     def test_ids_expire_if_the_clock_is_corrected_under_load(self) -> None:
+        for kind, with_id in itertools.product(KINDS, (False, True)):
+            broker = self.publish_in_the_future(kind)
+            os.truncate(self.ahead, 0)
+            broker.connect().publish(OTHER, [0], with_id=with_id)
+            self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
+
+    def test_a_correction_neither_rewrites_the_whole_key_log_nor_stops_its_cleanup(self) -> None:
         for kind in KINDS:
             broker = self.publish_in_the_future(kind)
             os.truncate(self.ahead, 0)
-            broker.connect().publish(OTHER, [0], with_id=True)
-            self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
+            client = broker.connect().publish(OTHER, range(5), with_id=True, window=1)
+            self.assertGreaterEqual(self.future_rows(broker), 9, "that could fail forever on a nearly full disk")
+            os.truncate(self.ahead, 2 * WINDOW)
+            client.publish(OTHER, range(5, 8), with_id=True, window=1)
+            self.assertEqual(self.future_rows(broker), 0, kind)
 
     def test_ids_expire_if_the_clock_is_corrected_while_the_broker_is_idle(self) -> None:
         for kind in KINDS:
             broker, deadline = self.publish_in_the_future(kind), time.monotonic() + TIMEOUT
             os.truncate(self.ahead, 0)
-            while self.future_rows(broker) > 0 and time.monotonic() < deadline:
+            while self.future_rows(broker) == 10 and time.monotonic() < deadline:
                 time.sleep(0.01)
             self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
 
     def test_retries_are_recognized_for_one_window_if_the_clock_is_corrected_during_a_restart(self) -> None:
         for kind in KINDS:
             broker = self.publish_in_the_future(kind)
-            self.assertEqual(self.accepted_after_restart(broker, 0), [], kind)
-            self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
-
-    def test_future_ids_that_an_earlier_release_has_left_are_not_revived(self) -> None:
-        for kind in KINDS:
-            broker = self.publish_in_the_future(kind)
-            broker.kill()
-            with connect(broker) as database:
-                database.execute("INSERT INTO keys VALUES (11, ?, randomblob(16))", [time.time_ns()])
-            self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
+            for seconds_later, accepted in (0, 0), (WINDOW // 2, 0), (WINDOW + 1, 10):
+                self.assertEqual(self.accepted_after_restart(broker, seconds_later), list(range(accepted)), kind)

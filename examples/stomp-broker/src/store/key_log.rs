@@ -2,6 +2,9 @@
 //!
 //! They are read only at startup, so each commit appends all of its keys as one row, which costs far less than an index
 //! entry per message. A row's `total` is the number of keys that were ever saved, including its own.
+//!
+//! The wall clock can be set back, so a row counts as no newer than any later row. Otherwise, every restart would revive
+//! the IDs from a period in which the clock was ahead. Rewriting all of their times instead could fail on a full disk.
 
 use crate::Result;
 use crate::options::Options;
@@ -9,53 +12,49 @@ use queuecore::history::{Key, Record};
 use rusqlite::Connection;
 use std::time::SystemTime;
 
-/// Queries for `is_ahead`. The first is cheap. Only files from before 0.2.12 need the second, which scans the table.
-pub const NEWEST_ROW: &str = "SELECT ifnull((SELECT time FROM keys ORDER BY total DESC LIMIT 1), 0)";
-pub const ANY_ROW: &str = "SELECT ifnull(max(time), 0) FROM keys";
-
+#[derive(Default)]
 pub struct KeyLog {
     window_ns: i64,
     max_keys: u64,
+    /// Once per window, `append` marks the newest row. A window later, the cleanup may delete up to it, whatever the
+    /// times say.
+    marked_total: u64,
+    marked_at: i64,
+    expired_total: u64,
 }
 
 impl KeyLog {
     pub fn new(options: &Options) -> KeyLog {
-        KeyLog { window_ns: options.id_window as i64 * 1_000_000_000, max_keys: options.max_ids }
+        let window_ns = options.id_window as i64 * 1_000_000_000;
+        KeyLog { window_ns, max_keys: options.max_ids, ..KeyLog::default() }
     }
 
-    /// Call it in the transaction that inserts the keys' messages. It also deletes rows that are no longer needed.
-    pub fn append(&self, connection: &Connection, keys: &[Key]) -> rusqlite::Result<()> {
+    /// Call it in every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
+    pub fn append(&mut self, connection: &Connection, keys: &[Key]) -> rusqlite::Result<()> {
+        let (prepare, now) = (|sql| connection.prepare_cached(sql), wall_clock());
         if keys.is_empty() {
-            return Ok(());
+            let sql = "UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1";
+            return prepare(sql)?.execute([now]).map(drop);
         }
-        if KeyLog::is_ahead(connection, NEWEST_ROW)? {
-            KeyLog::correct_times(connection)?;
-        }
-        let prepare = |sql| connection.prepare_cached(sql);
         let saved: u64 =
             prepare("SELECT ifnull(max(total), 0) FROM keys")?.query_one([], |row| row.get(0))?;
-        let (total, now) = (saved + keys.len() as u64, wall_clock());
+        let (total, oldest_valid) = (saved + keys.len() as u64, now - self.window_ns);
         prepare("DELETE FROM keys WHERE total <= ?")?.execute([total.saturating_sub(self.max_keys)])?;
-        prepare(
-            "DELETE FROM keys WHERE total IN (SELECT total FROM keys ORDER BY total LIMIT 4) AND time < ?",
-        )?
-        .execute([now - self.window_ns])?;
+        if !(oldest_valid..=now).contains(&self.marked_at) {
+            self.expired_total = if self.marked_at > now { 0 } else { self.marked_total };
+            (self.marked_total, self.marked_at) = (saved, now);
+        }
+        let sql = "DELETE FROM keys WHERE total <= (SELECT max(total)
+            FROM (SELECT total, time FROM keys ORDER BY total LIMIT 4) WHERE time < ? OR total <= ?)";
+        prepare(sql)?.execute((oldest_valid, self.expired_total))?;
         prepare("INSERT INTO keys VALUES (?, ?, ?)")?.execute((total, now, keys.as_flattened()))?;
         Ok(())
     }
 
-    /// Returns whether a saved time is ahead of the wall clock.
-    pub fn is_ahead(connection: &Connection, query: &str) -> rusqlite::Result<bool> {
-        let time: i64 = connection.prepare_cached(query)?.query_one([], |row| row.get(0))?;
-        Ok(time > wall_clock())
-    }
-
-    /// After the wall clock has been set back, rows from the future would stop the cleanup, and every restart would
-    /// revive their IDs. They cannot be newer than the row that follows them, so they get its time, or else the present.
-    pub fn correct_times(connection: &Connection) -> rusqlite::Result<()> {
-        let sql = "UPDATE keys SET time = ifnull((SELECT time FROM keys
-            WHERE total > (SELECT max(total) FROM keys WHERE time > ?1) ORDER BY total LIMIT 1), ?1) WHERE time > ?1";
-        connection.execute(sql, [wall_clock()]).map(drop)
+    /// Returns whether the newest row is from the future. Any `append` corrects that, even one without keys.
+    pub fn is_ahead(connection: &Connection) -> rusqlite::Result<bool> {
+        let sql = "SELECT 1 FROM keys WHERE total = (SELECT max(total) FROM keys) AND time > ?";
+        connection.prepare_cached(sql)?.exists([wall_clock()])
     }
 
     pub fn load(
@@ -64,11 +63,20 @@ impl KeyLog {
         mut restore: impl FnMut(&[Record], i64) -> queuecore::Result<()>,
     ) -> Result {
         let now = wall_clock();
-        let mut select = connection.prepare("SELECT time, keys FROM keys WHERE time >= ? ORDER BY total")?;
-        let mut rows = select.query([now - self.window_ns])?;
-        while let Some(row) = rows.next()? {
-            let inserted_at = now.min(row.get(0)?); // the clock may have been set back
-            let (keys, _) = row.get_ref(1)?.as_blob()?.as_chunks();
+        let (mut times, mut last_expired) = (Vec::new(), 0_u64); // the times of the valid rows, newest first
+        let mut select = connection.prepare("SELECT time, total FROM keys ORDER BY total DESC")?;
+        for row in select.query_map([], |row| row.try_into())? {
+            let (time, total): (i64, u64) = row?;
+            if time < now - self.window_ns {
+                last_expired = total;
+                break;
+            }
+            times.push(time.min(*times.last().unwrap_or(&now)));
+        }
+        let mut select = connection.prepare("SELECT keys FROM keys WHERE total > ? ORDER BY total")?;
+        let mut rows = select.query([last_expired])?;
+        while let (Some(row), Some(inserted_at)) = (rows.next()?, times.pop()) {
+            let (keys, _) = row.get_ref(0)?.as_blob()?.as_chunks();
             restore(
                 &Vec::from_iter(keys.iter().map(|&key| Record { key, inserted_at, ..Record::default() })),
                 now,

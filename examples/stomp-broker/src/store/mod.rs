@@ -72,14 +72,15 @@ impl Store {
             ));
         }
         let mut store = Store { database, keys: KeyLog::new(options) };
-        store.correct_key_times(key_log::ANY_ROW)?;
+        store.correct_key_time()?;
         Ok(store)
     }
 
-    /// Ignores temporary errors, because a broker has to run on a full disk in order to be drained.
-    fn correct_key_times(&mut self, query: &str) -> rusqlite::Result<()> {
-        let result = with_io_errors(|| match KeyLog::is_ahead(self.database.connection(), query)? {
-            true => self.database.transact(KeyLog::correct_times),
+    /// After the clock has been set back, any commit corrects the key log. This is for a broker that makes none. It
+    /// ignores temporary errors, because a broker has to start on a full disk in order to be drained.
+    fn correct_key_time(&mut self) -> rusqlite::Result<()> {
+        let result = with_io_errors(|| match KeyLog::is_ahead(self.database.connection())? {
+            true => self.database.transact(|connection| self.keys.append(connection, &[])),
             false => Ok(()),
         });
         result.or_else(|error| if errors::is_temporary(&error) { Ok(()) } else { Err(error) })

@@ -9,7 +9,6 @@
 
 use super::errors::{explain, is_temporary, with_io_errors};
 use super::full_store::IS_DISK_FULL;
-use super::key_log::NEWEST_ROW;
 use super::{Insert, Position, Row, Store};
 use crate::{Result, log};
 use rusqlite::ErrorCode;
@@ -126,8 +125,7 @@ impl Lanes {
                     }
                     _ = done.send(());
                 }
-                // The next commit of a key would correct the saved times too, but a restart may come first.
-                Err(RecvTimeoutError::Timeout) if is_idle => self.store.correct_key_times(NEWEST_ROW)?,
+                Err(RecvTimeoutError::Timeout) if is_idle => self.store.correct_key_time()?,
                 Err(error) => return Ok(error == RecvTimeoutError::Timeout),
             }
         }

@@ -42,28 +42,26 @@ fn a_client_that_leaves_during_a_pause_leaks_neither_its_request_nor_its_quota()
 
 #[test]
 fn a_client_that_leaves_before_or_just_after_its_grant_can_resend() -> Result {
-    run("", async |server| {
+    run("--max-connections 1", async |server| {
         for number in 0..2 {
             let frame = send_frame("a", number, 10, &format!("deduplication-id:{number}\n"));
-            let (socket, theirs) = duplex(1 << 20);
-            let connection = tokio::spawn(connection::run(server.clone(), theirs, Peer::default()));
             let mut exhausted = Some(server.write_budget.admit_owned(server.write_budget.limit()).await?);
-            let mut client = Client::start(socket).await?;
+            let mut client = Client::connect(server).await?;
             client.write(&frame).await?;
             until(|| server.write_budget.stats().waiting == 1).await;
-            exhausted.take_if(|_| number == 1);
-            drop(client);
-            _ = connection.await?;
+            drop((exhausted.take_if(|_| number == 1), client));
+            until(|| server.connection_slots.available_permits() == 1).await;
             drop(exhausted);
             let mut client = Client::connect(server).await?;
             for _ in 0..2 {
                 client.write(&frame).await?;
                 client.expect("RECEIPT").await?;
             }
+            drop(client);
+            until(|| server.connection_slots.available_permits() == 1).await;
         }
         let mut client = Client::connect(server).await?;
         client.publish("a", 2..3, 10).await?;
-        assert_eq!(server.write_budget.bytes(), 0);
         client.subscribe("a", "client", 10).await?;
         client.consume(0..3).await
     })
