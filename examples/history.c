@@ -7,11 +7,11 @@
 
 static const qc_key secret = {{42}}; /* in a broker: 16 bytes from getrandom(), generated once and stored */
 
-/* Returns the answer to the producer. `now` is in nanoseconds of a monotonic clock. A message without an ID gets no key,
- * so store it without these calls. */
+/* Returns the answer to the producer. `now` is in nanoseconds of a monotonic clock. */
 static const char *publish(qc_history *history, const char *queue, const char *id, int64_t now, bool write_succeeds) {
     qc_key queue_secret, key; /* IDs are unique per queue, so each queue has its own secret */
     qc_lookup lookup;
+    if (id[0] == '\0') return write_succeeds ? "stored" : "rejected"; /* a message without an ID gets no key */
     /* The value 7 is yours, for example the message's sequence number. The window starts at the first of the two times,
      * which differ only for messages from elsewhere. */
     if (qc_key_from_bytes(queue, strlen(queue), &secret, &queue_secret) != QC_OK ||

@@ -25,8 +25,8 @@ class Deduplicator { // one for all queues
     bool absorb_duplicate(const Key& key, const Done& confirm) {
         if (!key) return false;
         const auto id = history.find(*key, Clock::now());
-        if (id.before == QC_LIVE) duplicates_.emplace(id.entry, confirm); // the original's write may yet fail
-        if (id.before == QC_REMEMBERED) confirm(true);                    // the original is stored
+        if (id.before == QC_LIVE) confirms_.emplace(id.entry, confirm); // the original's write may yet fail
+        if (id.before == QC_REMEMBERED) confirm(true);                  // the original is stored
         return id.is_duplicate();
     }
 
@@ -38,9 +38,10 @@ class Deduplicator { // one for all queues
         const auto id = history.insert(*key, 0, Clock::now());
         if (id.is_full()) return confirm(false); // it is no duplicate, so the producer has to send it again
         try {
-            write([this, key, id, confirm](bool is_stored) { finish(*key, id.entry, confirm, is_stored); });
+            confirms_.emplace(id.entry, confirm);
+            write([this, key, id](bool is_stored) { finish(*key, id.entry, is_stored); });
         } catch (...) {
-            history.forget_key(*key); // the write was not submitted, and a live ID never expires
+            finish(*key, id.entry, false); // the write was not submitted, and a live ID never expires
             throw;
         }
     }
@@ -50,15 +51,14 @@ class Deduplicator { // one for all queues
     queuecore::ChronoHistory<std::uint64_t> history;
 
   private:
-    void finish(const qc_key& key, qc_entry entry, const Done& confirm, bool is_stored) {
+    void finish(const qc_key& key, qc_entry entry, bool is_stored) {
         if (is_stored) history.erase(entry); // only now may a duplicate be confirmed
         else history.forget_key(key);        // or the retry of a lost message would be confirmed and dropped
-        confirm(is_stored);
-        while (const auto duplicate = duplicates_.extract(entry)) duplicate.mapped()(is_stored);
+        while (const auto confirm = confirms_.extract(entry)) confirm.mapped()(is_stored);
     }
 
     const qc_key secret_;
-    std::multimap<qc_entry, Done> duplicates_; // the confirms that wait for each pending write
+    std::multimap<qc_entry, Done> confirms_; // of each pending write and its duplicates
 };
 // [program]
 

@@ -203,7 +203,7 @@ class LiveIdWatch {
 inline void write_oldest_live_ids(std::ostream& out, const std::map<std::string, std::int64_t>& histories) {
     const Metrics<std::int64_t> metrics{out, "history", histories};
     const auto age = [](std::int64_t seconds) { return seconds; };
-    metrics.write("gauge", "oldest_live_seconds", age, "How long the oldest live ID has been the oldest, or 0 if none is live.");
+    metrics.write("gauge", "oldest_live_seconds", age, "Time since the oldest live ID last changed, or 0 if none is live.");
 }
 
 } // namespace example

@@ -426,6 +426,8 @@ pub unsafe extern "C" fn qc_history_scan(
 /// is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
 /// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first,
 /// and then keys in the order in which they came here. So restore before the first insert, or the newest keys are lost.
+///
+/// For keys that you have saved yourself, set key, inserted_at and, with remember_values, value in a zeroed record.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_restore(
     history: *mut qc_history,

@@ -44,7 +44,10 @@ struct Broker {
             queuecore::Reservation bytes = budget.adopt(1);
             if (!is_connected) return;
             ids->publish(key, confirm, [&](const Done& done) {
-                if (std::exchange(submit_throws, false)) throw std::bad_alloc();
+                if (std::exchange(submit_throws, false)) {
+                    ids->absorb_duplicate(key, confirm); // as if a confirm of an earlier batch had caused a resend
+                    throw std::bad_alloc();
+                }
                 writes.push_back({&message, key, done});
                 bytes.detach();
             });
@@ -105,12 +108,13 @@ TEST_CASE("the_retry_of_a_failed_write_is_stored") {
     Broker broker;
     broker.send(broker.create("q", "a"));
     broker.complete_writes(false);
-    broker.submit_throws = true;
     CHECK_EQUAL(broker.messages[0].rejections, 1);
+    broker.submit_throws = true;
     try {
         broker.send(broker.create("q", "b"));
         CHECK(false);
     } catch (const std::bad_alloc&) {
+        CHECK_EQUAL(broker.messages[1].rejections, 2);
         broker.check();
     }
 }
@@ -146,14 +150,19 @@ TEST_CASE("a_crash_during_a_write_keeps_only_the_ids_of_stored_messages") {
 }
 
 TEST_CASE("an_id_is_a_duplicate_within_its_window_and_new_after_it") {
-    Broker broker;
-    Message first{"q", "a"};
-    for (int copy = 0; copy < 2; ++copy, simulated_ms += 31'000) broker.store(first);
-    CHECK_EQUAL(first.copies, 1);
-    broker.ids->on_timer();
-    CHECK_EQUAL(broker.ids->history.stats().remembered, 0);
-    broker.store(broker.create("q", "a"));
-    broker.check();
+    for (const bool restarts : {false, true}) {
+        Broker broker;
+        Message first{"q", "a"};
+        for (int copy = 0; copy < 2; ++copy, simulated_ms += 31'000) {
+            if (restarts) broker.restart();
+            broker.store(first);
+        }
+        CHECK_EQUAL(first.copies, 1);
+        broker.ids->on_timer();
+        CHECK_EQUAL(broker.ids->history.stats().remembered, 0);
+        broker.store(broker.create("q", "a"));
+        broker.check();
+    }
 }
 
 TEST_CASE("a_full_history_and_disconnects_under_backpressure_lose_nothing") {
