@@ -25,23 +25,23 @@ class Deduplicator { // one for all queues
     bool absorb_duplicate(const Key& key, const Done& confirm) {
         if (!key) return false;
         const auto id = history.find(*key, Clock::now());
-        if (id.before == QC_LIVE) confirms_.emplace(id.entry, confirm); // the original's write may yet fail
-        if (id.before == QC_REMEMBERED) confirm(true);                  // the original is stored
+        if (id.before == QC_LIVE) duplicates_.emplace(id.entry, confirm); // the original's write may yet fail
+        if (id.before == QC_REMEMBERED) confirm(true);                    // the original is stored
         return id.is_duplicate();
     }
 
     // Call it once the message has passed backpressure. It calls `write` only for a new message that it accepts, so
     // release the bytes of any other. `write` submits the message and its key, and reports the outcome to its argument.
+    // It may throw only if it has submitted nothing. After any exception, `confirm` is not called, so reject the message.
     void publish(const Key& key, const Done& confirm, const std::function<void(Done)>& write) {
         if (!key) return write(confirm);
         if (absorb_duplicate(key, confirm)) return; // another copy has arrived during the wait
         const auto id = history.insert(*key, 0, Clock::now());
         if (id.is_full()) return confirm(false); // it is no duplicate, so the producer has to send it again
         try {
-            confirms_.emplace(id.entry, confirm);
-            write([this, key, id](bool is_stored) { finish(*key, id.entry, is_stored); });
+            write([this, key, id, confirm](bool is_stored) { finish(*key, id.entry, confirm, is_stored); });
         } catch (...) {
-            finish(*key, id.entry, false); // the write was not submitted, and a live ID never expires
+            finish(*key, id.entry, [](bool) {}, false); // a live ID would never expire
             throw;
         }
     }
@@ -51,14 +51,15 @@ class Deduplicator { // one for all queues
     queuecore::ChronoHistory<std::uint64_t> history;
 
   private:
-    void finish(const qc_key& key, qc_entry entry, bool is_stored) {
+    void finish(const qc_key& key, qc_entry entry, const Done& confirm, bool is_stored) {
         if (is_stored) history.erase(entry); // only now may a duplicate be confirmed
         else history.forget_key(key);        // or the retry of a lost message would be confirmed and dropped
-        while (const auto confirm = confirms_.extract(entry)) confirm.mapped()(is_stored);
+        confirm(is_stored);
+        while (const auto duplicate = duplicates_.extract(entry)) duplicate.mapped()(is_stored);
     }
 
     const qc_key secret_;
-    std::multimap<qc_entry, Done> confirms_; // of each pending write and its duplicates
+    std::multimap<qc_entry, Done> duplicates_; // the confirms that wait for each pending write
 };
 // [program]
 

@@ -58,12 +58,13 @@ class Broker {
                 Writer(writer_callbacks())},
           deduplication_(store, state.secret), transient_ids_(store.limits, state.secret),
           transients_(core_, memory, stalls_, writer_callbacks()), send_timeout_(core_, memory),
-          queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()) {
+          queues_(core_, producers_, consumers_, transients_, stalls_, memory.limit()), wall_clock_(state.newest_key_time) {
         core_.group.set_policy(queuecore::PagingPolicy::weighted_quotas); // before the first queue is added
         core_.group.set_reclaim_percent(core_.options.release_percent);
         warn_about_large_messages(store.limits.max_message_bytes, memory.limit());
         queues_.recover(state);
         start();
+        post([this] { watch_wall_clock(); });
         post([this, state] { queues_.resume_deletions(state); });
     }
 
@@ -119,7 +120,7 @@ class Broker {
 
     // After the clock has been set back, any commit corrects the key log. An idle broker makes one that changes nothing else.
     void watch_wall_clock() {
-        const auto previous = std::exchange(wall_clock_, std::chrono::system_clock::now());
+        const auto previous = std::exchange(wall_clock_, std::chrono::system_clock::now().time_since_epoch());
         if (wall_clock_ < previous && !core_.is_stopping) core_.writer.submit(ReserveSequences{0}, [](const auto&, Outcome) {});
     }
 
@@ -166,7 +167,7 @@ class Broker {
     Producers producers_{core_, deduplication_, transients_, transient_ids_};
     Consumers consumers_{core_, transients_, send_timeout_};
     Queues queues_;
-    std::chrono::system_clock::time_point wall_clock_ = std::chrono::system_clock::now();
+    std::chrono::nanoseconds wall_clock_; // its last known reading
     bool will_dispatch_ = false;
 };
 

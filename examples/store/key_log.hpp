@@ -1,8 +1,9 @@
 // Saves deduplication keys, so that a retry is recognized after a restart. They are read only at startup, so each
 // commit appends all of its keys as one row, which costs far less than a row or an index entry per message.
 //
-// The wall clock can be set back, so a row counts as no newer than any later row. Otherwise, every restart would revive
-// the IDs from a period in which the clock was ahead. Rewriting all of their times instead could fail on a full disk.
+// The wall clock can be set back, so loading uses the earliest time among a row and all later rows. Otherwise, every
+// restart would revive the IDs from a period in which the clock was ahead. Only the newest row is ever corrected,
+// because that needs no free space, unless the time is so close to 1970 that SQLite stores it in fewer bytes.
 #ifndef EXAMPLE_STORE_KEY_LOG_HPP
 #define EXAMPLE_STORE_KEY_LOG_HPP
 
@@ -27,7 +28,8 @@ class KeyLog {
     /// Call it inside every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
     void append(const std::vector<qc_key>& keys) {
         const std::int64_t now = wall_clock();
-        if (keys.empty()) return database_.run("UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1", now);
+        const char* correct = "UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= 1 << 47";
+        if (keys.empty()) return database_.run(correct, now);
         const std::uint64_t saved = database_.number("SELECT max(total) FROM keys"), total = saved + keys.size();
         const std::string bytes(reinterpret_cast<const char*>(keys.data()), keys.size() * sizeof(qc_key));
         database_.run("DELETE FROM keys WHERE total <= ?", total - std::min(total, max_keys_));
@@ -41,9 +43,9 @@ class KeyLog {
         database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, now, bytes);
     }
 
-    /// Returns whether the newest row is from the future. Any append() corrects that, even one without keys.
-    bool is_ahead() {
-        return static_cast<std::int64_t>(database_.number("SELECT time FROM keys ORDER BY total DESC LIMIT 1")) > wall_clock();
+    /// If this is in the future, any append() corrects it, even one without keys.
+    std::chrono::nanoseconds newest_time() {
+        return std::chrono::nanoseconds(database_.number("SELECT time FROM keys ORDER BY total DESC LIMIT 1"));
     }
 
     /// Receives the keys of one commit, and the present time on the clock of their records.
@@ -81,7 +83,7 @@ class KeyLog {
     Sqlite& database_;
     const std::int64_t window_;
     const std::uint64_t max_keys_;
-    // Once per window, append() marks the newest row. A window later, the cleanup may delete up to it, whatever the times say.
+    // Rows from the future would block the cleanup. So append() marks the newest row, and a window later deletes up to it.
     std::uint64_t marked_total_ = 0, expired_total_ = 0;
     std::int64_t marked_at_ = 0;
 };

@@ -114,7 +114,7 @@ TEST_CASE("the_retry_of_a_failed_write_is_stored") {
         broker.send(broker.create("q", "b"));
         CHECK(false);
     } catch (const std::bad_alloc&) {
-        CHECK_EQUAL(broker.messages[1].rejections, 2);
+        CHECK_EQUAL(broker.messages[1].rejections, 1); // only the duplicate, since the original has the exception
         broker.check();
     }
 }

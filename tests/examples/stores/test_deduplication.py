@@ -21,7 +21,7 @@ from client import TIMEOUT, send_frame
 QUEUE, OTHER = "/queue/orders", "/queue/other"
 WINDOW, MONTH = 300, 30 * 86_400
 
-# Puts the wall clock ahead by as many seconds as the file AHEAD has bytes.
+# Puts the wall clock ahead by the modification time of the file AHEAD, which a test can change atomically.
 WRONG_CLOCK = """
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -31,7 +31,7 @@ WRONG_CLOCK = """
 int clock_gettime(clockid_t clock, struct timespec *time) {
     struct stat ahead;
     const int status = syscall(SYS_clock_gettime, clock, time);
-    if (clock == CLOCK_REALTIME && stat(getenv("AHEAD"), &ahead) == 0) time->tv_sec += ahead.st_size;
+    if (clock == CLOCK_REALTIME && stat(getenv("AHEAD"), &ahead) == 0) time->tv_sec += ahead.st_mtime;
     return status;
 }
 """
@@ -66,6 +66,7 @@ class Retries(StoreTest):
             broker = self.new_store_broker(kind)
             broker.start()
             client = broker.connect().publish(QUEUE, [1], with_id=True)
+            self.assertEqual(broker.drain(QUEUE), [1], kind)
             with connect(broker) as database:
                 database.execute("BEGIN IMMEDIATE")
                 client.write(send_frame(QUEUE, 2, with_id=True))
@@ -74,7 +75,7 @@ class Retries(StoreTest):
                 broker.kill()
             broker.start()
             broker.connect().publish(QUEUE, [2, 1, 2], with_id=True)
-            self.assertEqual(broker.drain(QUEUE), [1, 2], kind)
+            self.assertEqual(broker.drain(QUEUE), [2], kind)
 
     def test_a_recreated_queue_of_the_cpp_broker_accepts_its_old_ids_once(self) -> None:
         broker = self.new_store_broker("CPP_BROKER")
@@ -99,11 +100,14 @@ class WrongClock(StoreTest):
         self.ahead.touch()
         subprocess.run(["gcc", "-shared", "-fPIC", "-xc", "-", "-o", self.library], input=WRONG_CLOCK.encode(), check=True)
 
+    def set_ahead(self, seconds: int) -> None:
+        os.utime(self.ahead, (seconds, seconds))
+
     def publish_in_the_future(self, kind: str) -> StoreBroker:
         """Stores and consumes the IDs 0 to 9 while the clock is a month ahead, and leaves the clock there."""
         broker = self.new_store_broker(kind)
         broker.environment |= {"LD_PRELOAD": str(self.library), "AHEAD": str(self.ahead)}
-        os.truncate(self.ahead, MONTH)
+        self.set_ahead(MONTH)
         broker.start()
         broker.connect().publish(QUEUE, range(10), with_id=True, window=1)
         self.assertEqual(broker.drain(QUEUE), list(range(10)))
@@ -114,34 +118,48 @@ class WrongClock(StoreTest):
         with connect(broker) as database:
             return len(database.execute("SELECT 1 FROM keys WHERE time > ?", [time.time_ns() + MONTH * 10**8]).fetchall())
 
-    def accepted_after_restart(self, broker: StoreBroker, seconds_ahead: int) -> list[int]:
+    def accepted_after_restart(self, broker: StoreBroker, seconds_ahead: int, numbers: range = range(10)) -> list[int]:
         broker.kill()
-        os.truncate(self.ahead, seconds_ahead)
+        self.set_ahead(seconds_ahead)
         broker.start()
-        broker.connect().publish(QUEUE, range(10), with_id=True)
+        broker.connect().publish(QUEUE, numbers, with_id=True, window=1)
         return broker.drain(QUEUE)
 
     def test_ids_expire_if_the_clock_is_corrected_under_load(self) -> None:
         for kind, with_id in itertools.product(KINDS, (False, True)):
             broker = self.publish_in_the_future(kind)
-            os.truncate(self.ahead, 0)
+            self.set_ahead(0)
             broker.connect().publish(OTHER, [0], with_id=with_id)
             self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
 
     def test_a_correction_neither_rewrites_the_whole_key_log_nor_stops_its_cleanup(self) -> None:
         for kind in KINDS:
             broker = self.publish_in_the_future(kind)
-            os.truncate(self.ahead, 0)
+            self.set_ahead(0)
             client = broker.connect().publish(OTHER, range(5), with_id=True, window=1)
             self.assertGreaterEqual(self.future_rows(broker), 9, "that could fail forever on a nearly full disk")
-            os.truncate(self.ahead, 2 * WINDOW)
+            self.set_ahead(2 * WINDOW)
             client.publish(OTHER, range(5, 8), with_id=True, window=1)
             self.assertEqual(self.future_rows(broker), 0, kind)
+
+    def test_the_cleanup_keeps_the_ids_of_the_last_window(self) -> None:
+        for kind in KINDS:
+            broker = self.publish_in_the_future(kind)
+            for numbers, seconds in (range(5), MONTH + WINDOW * 3 // 2), (range(5, 10), MONTH + WINDOW * 9 // 4):
+                self.assertEqual(self.accepted_after_restart(broker, seconds, numbers), list(numbers), kind)
+            self.assertEqual(self.accepted_after_restart(broker, MONTH + WINDOW * 9 // 4), [], kind)
+
+    def test_a_clock_that_starts_in_1970_changes_no_saved_time(self) -> None:
+        """SQLite would have to move the row, which fails on a full disk, and with it the deletes in that commit."""
+        for kind in KINDS:
+            broker = self.publish_in_the_future(kind)
+            self.assertEqual(self.accepted_after_restart(broker, 1000 - int(time.time())), [], kind)
+            self.assertEqual(self.future_rows(broker), 10, kind)
 
     def test_ids_expire_if_the_clock_is_corrected_while_the_broker_is_idle(self) -> None:
         for kind in KINDS:
             broker, deadline = self.publish_in_the_future(kind), time.monotonic() + TIMEOUT
-            os.truncate(self.ahead, 0)
+            self.set_ahead(0)
             while self.future_rows(broker) == 10 and time.monotonic() < deadline:
                 time.sleep(0.01)
             self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)

@@ -3,8 +3,9 @@
 //! They are read only at startup, so each commit appends all of its keys as one row, which costs far less than an index
 //! entry per message. A row's `total` is the number of keys that were ever saved, including its own.
 //!
-//! The wall clock can be set back, so a row counts as no newer than any later row. Otherwise, every restart would revive
-//! the IDs from a period in which the clock was ahead. Rewriting all of their times instead could fail on a full disk.
+//! The wall clock can be set back, so loading uses the earliest time among a row and all later rows. Otherwise, every
+//! restart would revive the IDs from a period in which the clock was ahead. Only the newest row is ever corrected,
+//! because that needs no free space, unless the time is so close to 1970 that SQLite stores it in fewer bytes.
 
 use crate::Result;
 use crate::options::Options;
@@ -16,8 +17,7 @@ use std::time::SystemTime;
 pub struct KeyLog {
     window_ns: i64,
     max_keys: u64,
-    /// Once per window, `append` marks the newest row. A window later, the cleanup may delete up to it, whatever the
-    /// times say.
+    /// Rows from the future would block the cleanup. So `append` marks the newest row, and a window later deletes up to it.
     marked_total: u64,
     marked_at: i64,
     expired_total: u64,
@@ -33,7 +33,8 @@ impl KeyLog {
     pub fn append(&mut self, connection: &Connection, keys: &[Key]) -> rusqlite::Result<()> {
         let (prepare, now) = (|sql| connection.prepare_cached(sql), wall_clock());
         if keys.is_empty() {
-            let sql = "UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1";
+            let sql = "UPDATE keys SET time = ?1
+                WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= 1 << 47";
             return prepare(sql)?.execute([now]).map(drop);
         }
         let saved: u64 =

@@ -19,6 +19,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
+/// How often an idle writer checks whether the wall clock has been set back.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
@@ -111,8 +112,8 @@ impl Lanes {
         Ok(())
     }
 
-    /// Takes whatever is waiting. No timer is needed: the changes that arrive during one commit form the next batch.
-    /// Returns false once the `Writer` has been dropped.
+    /// Takes whatever is waiting, so the changes that arrive during one commit form the next batch. While idle, it
+    /// corrects the key log, and fails if that meets a permanent error. Returns false once the `Writer` has been dropped.
     fn receive(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<bool> {
         loop {
             let is_idle = self.inserts.is_empty() && self.deletes.is_empty();
