@@ -120,8 +120,9 @@ class Broker {
 
     // After the clock has been set back, any commit corrects the key log. An idle broker makes one that changes nothing else.
     void watch_wall_clock() {
-        const auto previous = std::exchange(wall_clock_, std::chrono::system_clock::now().time_since_epoch());
-        if (wall_clock_ < previous && !core_.is_stopping) core_.writer.submit(ReserveSequences{0}, [](const auto&, Outcome) {});
+        const std::chrono::nanoseconds now = std::chrono::system_clock::now().time_since_epoch();
+        if (now.count() < KeyLog::min_time || core_.is_stopping) return;
+        if (now < std::exchange(wall_clock_, now)) core_.writer.submit(ReserveSequences{0}, [](const auto&, Outcome) {});
     }
 
     // Sends the confirms and serves the ready queues. Both run callbacks, which can cause more of either.

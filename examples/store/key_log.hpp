@@ -3,7 +3,7 @@
 //
 // The wall clock can be set back, so loading uses the earliest time among a row and all later rows. Otherwise, every
 // restart would revive the IDs from a period in which the clock was ahead. Only the newest row is ever corrected,
-// because that needs no free space, unless the time is so close to 1970 that SQLite stores it in fewer bytes.
+// because that needs no free space.
 #ifndef EXAMPLE_STORE_KEY_LOG_HPP
 #define EXAMPLE_STORE_KEY_LOG_HPP
 
@@ -22,14 +22,18 @@ class KeyLog {
     /// `total` is the number of keys that were ever saved, including this row's.
     static constexpr const char* schema = "CREATE TABLE keys (total INTEGER PRIMARY KEY, time, keys)";
 
+    /// An earlier time, as after a boot without a real-time clock, corrects nothing. SQLite would store it in fewer
+    /// bytes and move the row, which needs free space.
+    static constexpr std::int64_t min_time = 1LL << 47;
+
     KeyLog(Sqlite& database, std::chrono::seconds window, std::uint64_t max_keys)
         : database_(database), window_(std::chrono::nanoseconds(window).count()), max_keys_(max_keys) {}
 
     /// Call it inside every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
     void append(const std::vector<qc_key>& keys) {
         const std::int64_t now = wall_clock();
-        const char* correct = "UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= 1 << 47";
-        if (keys.empty()) return database_.run(correct, now);
+        const char* correct = "UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= ?2";
+        if (keys.empty()) return database_.run(correct, now, min_time);
         const std::uint64_t saved = database_.number("SELECT max(total) FROM keys"), total = saved + keys.size();
         const std::string bytes(reinterpret_cast<const char*>(keys.data()), keys.size() * sizeof(qc_key));
         database_.run("DELETE FROM keys WHERE total <= ?", total - std::min(total, max_keys_));
@@ -43,7 +47,7 @@ class KeyLog {
         database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, now, bytes);
     }
 
-    /// If this is in the future, any append() corrects it, even one without keys.
+    /// If this is in the future, the next append() corrects it, even without keys; but see min_time.
     std::chrono::nanoseconds newest_time() {
         return std::chrono::nanoseconds(database_.number("SELECT time FROM keys ORDER BY total DESC LIMIT 1"));
     }

@@ -125,6 +125,13 @@ class WrongClock(StoreTest):
         broker.connect().publish(QUEUE, numbers, with_id=True, window=1)
         return broker.drain(QUEUE)
 
+    def assert_idle_correction(self, broker: StoreBroker) -> None:
+        self.set_ahead(0)
+        deadline = time.monotonic() + TIMEOUT
+        while self.future_rows(broker) == 10 and time.monotonic() < deadline:
+            time.sleep(0.01)
+        self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), broker.kind)
+
     def test_ids_expire_if_the_clock_is_corrected_under_load(self) -> None:
         for kind, with_id in itertools.product(KINDS, (False, True)):
             broker = self.publish_in_the_future(kind)
@@ -155,14 +162,11 @@ class WrongClock(StoreTest):
             broker = self.publish_in_the_future(kind)
             self.assertEqual(self.accepted_after_restart(broker, 1000 - int(time.time())), [], kind)
             self.assertEqual(self.future_rows(broker), 10, kind)
+            self.assert_idle_correction(broker)
 
     def test_ids_expire_if_the_clock_is_corrected_while_the_broker_is_idle(self) -> None:
         for kind in KINDS:
-            broker, deadline = self.publish_in_the_future(kind), time.monotonic() + TIMEOUT
-            self.set_ahead(0)
-            while self.future_rows(broker) == 10 and time.monotonic() < deadline:
-                time.sleep(0.01)
-            self.assertEqual(self.accepted_after_restart(broker, 2 * WINDOW), list(range(10)), kind)
+            self.assert_idle_correction(self.publish_in_the_future(kind))
 
     def test_retries_are_recognized_for_one_window_if_the_clock_is_corrected_during_a_restart(self) -> None:
         for kind in KINDS:

@@ -5,13 +5,17 @@
 //!
 //! The wall clock can be set back, so loading uses the earliest time among a row and all later rows. Otherwise, every
 //! restart would revive the IDs from a period in which the clock was ahead. Only the newest row is ever corrected,
-//! because that needs no free space, unless the time is so close to 1970 that SQLite stores it in fewer bytes.
+//! because that needs no free space.
 
 use crate::Result;
 use crate::options::Options;
 use queuecore::history::{Key, Record};
 use rusqlite::Connection;
 use std::time::SystemTime;
+
+/// An earlier time, as after a boot without a real-time clock, corrects nothing. SQLite would store it in fewer
+/// bytes and move the row, which needs free space.
+const MIN_TIME: i64 = 1 << 47;
 
 #[derive(Default)]
 pub struct KeyLog {
@@ -34,8 +38,8 @@ impl KeyLog {
         let (prepare, now) = (|sql| connection.prepare_cached(sql), wall_clock());
         if keys.is_empty() {
             let sql = "UPDATE keys SET time = ?1
-                WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= 1 << 47";
-            return prepare(sql)?.execute([now]).map(drop);
+                WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= ?2";
+            return prepare(sql)?.execute([now, MIN_TIME]).map(drop);
         }
         let saved: u64 =
             prepare("SELECT ifnull(max(total), 0) FROM keys")?.query_one([], |row| row.get(0))?;
@@ -52,7 +56,8 @@ impl KeyLog {
         Ok(())
     }
 
-    /// Returns whether the newest row is from the future. Any `append` corrects that, even one without keys.
+    /// Returns whether the newest row is from the future. The next `append` corrects that, even without keys; but
+    /// see `MIN_TIME`.
     pub fn is_ahead(connection: &Connection) -> rusqlite::Result<bool> {
         let sql = "SELECT 1 FROM keys WHERE total = (SELECT max(total) FROM keys) AND time > ?";
         connection.prepare_cached(sql)?.exists([wall_clock()])
