@@ -19,7 +19,7 @@ const qc_queue_id queue = [] {
 const qc_key secret{{42}}; // in a broker: 16 bytes from getrandom(), generated once and stored
 
 qc_key key_of(const std::string& producer, const std::string& id) {
-    // Nesting keeps producer "a" with ID "bc" apart from producer "ab" with ID "c". Messages without an ID must bypass this.
+    // Nesting keeps producer "a" with ID "bc" apart from producer "ab" with ID "c". Never call it for an empty ID.
     return queuecore::key_from_bytes(id, queuecore::key_from_bytes(producer, secret));
 }
 

@@ -12,7 +12,7 @@ static const char *publish(qc_history *history, const char *queue, const char *i
     qc_key queue_secret, key; /* IDs are unique per queue, so each queue has its own secret */
     qc_lookup lookup;
     if (id[0] == '\0') return write_succeeds ? "stored" : "rejected"; /* a message without an ID gets no key */
-    /* The value 7 is yours, for example the message's sequence number. The window starts at the first of the two times,
+    /* The value 7 is yours, for example the message's sequence number. The window starts at the earlier of the two times,
      * which differ only for messages from elsewhere. */
     if (qc_key_from_bytes(queue, strlen(queue), &secret, &queue_secret) != QC_OK ||
         qc_key_from_bytes(id, strlen(id), &queue_secret, &key) != QC_OK ||
@@ -22,7 +22,7 @@ static const char *publish(qc_history *history, const char *queue, const char *i
     if (lookup.before == QC_LIVE) return "pending"; /* give this copy the outcome of the original's write */
     if (lookup.before == QC_REMEMBERED) return "duplicate";
 
-    /* Write the message here. Its ID stays live until the outcome is known, and never expires in that state. */
+    /* Write the message here, and save its key with it for restarts. Meanwhile, the ID is live and never expires. */
     if (write_succeeds) qc_history_erase(history, lookup.entry);
     else qc_history_forget_key(history, &key, &lookup); /* or the retry of a lost message would be confirmed and dropped */
     return write_succeeds ? "stored" : "rejected";

@@ -11,7 +11,7 @@ using Clock = std::chrono::steady_clock; // never the wall clock, whose steps wo
 using Key = std::optional<qc_key>;
 using Done = std::function<void(bool is_stored)>; // call it once, on the history's thread; it must not throw
 
-class Deduplicator { // one for all queues
+class Deduplicator { // one for all queues; it must outlive the pending writes
   public:
     Deduplicator(Clock::duration window, const qc_history_options& options, const qc_key& secret)
         : history(window, options), secret_(secret) {}
@@ -30,9 +30,9 @@ class Deduplicator { // one for all queues
         return id.is_duplicate();
     }
 
-    // Call it once the message has passed backpressure. It calls `write` only for a new message that it accepts, so
-    // release the bytes of any other. `write` submits the message and its key, and reports the outcome to its argument.
-    // It may throw only if it has submitted nothing. After any exception, `confirm` is not called, so reject the message.
+    // Call it once the message has passed backpressure. `write` must either submit the message and its key to your store,
+    // and later pass the outcome to its `Done`, or throw without submitting anything. If `write` is not called, release
+    // the message's bytes. After an exception, also reject the message yourself, because `confirm` is not called.
     void publish(const Key& key, const Done& confirm, const std::function<void(Done)>& write) {
         if (!key) return write(confirm);
         if (absorb_duplicate(key, confirm)) return; // another copy has arrived during the wait
@@ -41,7 +41,7 @@ class Deduplicator { // one for all queues
         try {
             write([this, key, id, confirm](bool is_stored) { finish(*key, id.entry, confirm, is_stored); });
         } catch (...) {
-            finish(*key, id.entry, [](bool) {}, false); // a live ID would never expire
+            finish(*key, id.entry, [](bool) {}, false); // or the ID would stay live forever
             throw;
         }
     }

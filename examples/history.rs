@@ -19,7 +19,7 @@ fn main() -> queuecore::Result<()> {
         if lookup.is_duplicate() {
             println!("duplicate"); // if the original is still live, wait for the outcome of its write
         } else if write_succeeds && let Some(entry) = lookup.entry {
-            history.erase(entry)?; // only once the message is stored; the ID is remembered until its window ends
+            history.erase(entry)?; // only once the message and its key are stored
             println!("stored");
         } else {
             history.forget_key(&key); // or the retry of a lost message would be confirmed and dropped

@@ -118,7 +118,7 @@ class Broker {
         });
     }
 
-    // After the clock has been set back, any commit corrects the key log. An idle broker makes one that changes nothing else.
+    // After the clock has been set back, the next commit corrects the key log. The broker may be idle, so submit an empty change.
     void watch_wall_clock() {
         const std::chrono::nanoseconds now = std::chrono::system_clock::now().time_since_epoch();
         if (now.count() < KeyLog::min_time || core_.is_stopping) return;
@@ -168,7 +168,7 @@ class Broker {
     Producers producers_{core_, deduplication_, transients_, transient_ids_};
     Consumers consumers_{core_, transients_, send_timeout_};
     Queues queues_;
-    std::chrono::nanoseconds wall_clock_; // its last known reading
+    std::chrono::nanoseconds wall_clock_; // the previous reading, or at first the newest time in the key log
     bool will_dispatch_ = false;
 };
 

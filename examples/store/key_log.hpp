@@ -22,8 +22,8 @@ class KeyLog {
     /// `total` is the number of keys that were ever saved, including this row's.
     static constexpr const char* schema = "CREATE TABLE keys (total INTEGER PRIMARY KEY, time, keys)";
 
-    /// An earlier time, as after a boot without a real-time clock, corrects nothing. SQLite would store it in fewer
-    /// bytes and move the row, which needs free space.
+    /// No row is corrected while the clock is below this, as after a boot in 1970. SQLite stores such a time in fewer
+    /// bytes, so the update would move the row, and would fail on a full disk.
     static constexpr std::int64_t min_time = 1LL << 47;
 
     KeyLog(Sqlite& database, std::chrono::seconds window, std::uint64_t max_keys)
@@ -47,7 +47,7 @@ class KeyLog {
         database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, now, bytes);
     }
 
-    /// If this is in the future, the next append() corrects it, even without keys; but see min_time.
+    /// If this is in the future, the next append() corrects it, even without keys, unless the clock is below min_time.
     std::chrono::nanoseconds newest_time() {
         return std::chrono::nanoseconds(database_.number("SELECT time FROM keys ORDER BY total DESC LIMIT 1"));
     }

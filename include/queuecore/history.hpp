@@ -13,9 +13,9 @@ namespace queuecore {
 // Makes a key from an ID of any length, the same in all versions and on all processors. `secret` is 16 random bytes that
 // clients never see; keep it as long as the keys.
 //
-// A key must include whatever its ID is unique within, so use the key of the queue's name as the secret for that
-// queue's IDs, and nest a producer's name in the same way. Give a message without an ID no key, or all such messages
-// would be duplicates of the first.
+// If IDs are unique only per queue, first hash the queue's name, and use the result as the secret for its IDs. Repeat
+// that with the producer's name if they are unique only per producer. Do not deduplicate messages without an ID, or
+// they would all be duplicates of the first.
 inline qc_key key_from_bytes(std::string_view id, const qc_key& secret) {
     qc_key key;
     detail::check(qc_key_from_bytes(id.data(), id.size(), &secret, &key));
@@ -115,9 +115,9 @@ class History {
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
-    // Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed, which
-    // works even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too,
-    // or a restart restores it. Returns false if the key is unknown.
+    // Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed. It works
+    // even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too, or it
+    // returns after a restart. Returns false if the key is unknown.
     bool forget_key(const qc_key& key) {
         qc_lookup known;
         detail::check(qc_history_forget_key(history_.get(), &key, &known));
@@ -247,7 +247,7 @@ class History {
         return more != 0;
     }
     // Removes all messages, live and remembered. Values that were made with `new` are all destroyed now; purge() does that
-    // in parts. Delete your saved keys too, or a restart restores them.
+    // in parts. Delete your saved keys too, or they return after a restart.
     void clear() {
         destroy_values();
         detail::check(qc_history_clear(history_.get()));

@@ -151,9 +151,9 @@ fn entry_of(entry: qc_entry) -> Result<Entry> {
 /// Makes a key from an ID of size bytes: its SipHash-2-4 with 128 bits, the same in all versions and on all
 /// processors. secret is 16 random bytes that clients never see; keep it as long as the keys. Any thread.
 ///
-/// A key must include whatever its ID is unique within, so use the key of the queue's name as the secret for that
-/// queue's IDs, and nest a producer's name in the same way. Give a message without an ID no key, or all such messages
-/// would be duplicates of the first.
+/// If IDs are unique only per queue, first hash the queue's name, and use the result as the secret for its IDs. Repeat
+/// that with the producer's name if they are unique only per producer. Do not deduplicate messages without an ID, or
+/// they would all be duplicates of the first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_key_from_bytes(
     id: *const c_void,
@@ -264,9 +264,9 @@ pub unsafe extern "C" fn qc_history_forget(history: *mut qc_history, entry: qc_e
     unsafe { call_alone("history", history, |history| history.forget(entry_of(entry)?)) }
 }
 
-/// Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed, which
-/// works even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too,
-/// or a restart restores it. *out is what was known of the key.
+/// Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed. It works
+/// even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too, or it
+/// returns after a restart. *out is what was known of the key.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_forget_key(
     history: *mut qc_history,
@@ -520,7 +520,7 @@ pub unsafe extern "C" fn qc_history_gc(
 }
 
 /// Removes all messages, live and remembered. Large amounts of memory are freed a little at a time, by later
-/// inserts and by qc_history_gc(). Delete your saved keys too, or a restart restores them.
+/// inserts and by qc_history_gc(). Delete your saved keys too, or they return after a restart.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_clear(history: *mut qc_history) -> qc_status {
     // SAFETY: as the top of the header says.

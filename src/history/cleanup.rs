@@ -145,7 +145,7 @@ impl History {
     }
 
     /// Removes all messages, live and remembered. Large amounts of memory are freed in small steps, by later
-    /// insertions and by [`gc`](Self::gc). Delete your saved keys too, or a restart restores them.
+    /// insertions and by [`gc`](Self::gc). Delete your saved keys too, or they return after a restart.
     pub fn clear(&mut self) {
         if self.index.len() > MAX_CLEARED_IN_PLACE {
             return self.start_afresh();

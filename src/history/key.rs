@@ -9,9 +9,9 @@ use siphasher::sip128::SipHasher24;
 /// `secret` is 16 random bytes that clients never see, so that they cannot find two IDs with one key. Keep it
 /// as long as the keys.
 ///
-/// A key must include whatever its ID is unique within, so use the key of the queue's name as the secret for that
-/// queue's IDs, and nest a producer's name in the same way. Give a message without an ID no key, or all such messages
-/// would be duplicates of the first.
+/// If IDs are unique only per queue, first hash the queue's name, and use the result as the secret for its IDs. Repeat
+/// that with the producer's name if they are unique only per producer. Do not deduplicate messages without an ID, or
+/// they would all be duplicates of the first.
 ///
 /// ```
 /// use queuecore::history::key_from_bytes;

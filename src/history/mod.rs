@@ -445,9 +445,9 @@ impl History {
         Ok(())
     }
 
-    /// Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed, which
-    /// works even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too,
-    /// or a restart restores it. Returns what was known of it.
+    /// Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed. It works
+    /// even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too, or it
+    /// returns after a restart. Returns what was known of it.
     pub fn forget_key(&mut self, key: &Key) -> Lookup {
         self.moves.restart();
         let home = self.index.home(self.hash.of(key));

@@ -13,8 +13,8 @@ use queuecore::history::{Key, Record};
 use rusqlite::Connection;
 use std::time::SystemTime;
 
-/// An earlier time, as after a boot without a real-time clock, corrects nothing. SQLite would store it in fewer
-/// bytes and move the row, which needs free space.
+/// No row is corrected while the clock is below this, as after a boot in 1970. SQLite stores such a time in fewer
+/// bytes, so the update would move the row, and would fail on a full disk.
 const MIN_TIME: i64 = 1 << 47;
 
 #[derive(Default)]
@@ -56,8 +56,8 @@ impl KeyLog {
         Ok(())
     }
 
-    /// Returns whether the newest row is from the future. The next `append` corrects that, even without keys; but
-    /// see `MIN_TIME`.
+    /// Returns whether the newest row is from the future. The next `append` corrects that, even without keys,
+    /// unless the clock is below `MIN_TIME`.
     pub fn is_ahead(connection: &Connection) -> rusqlite::Result<bool> {
         let sql = "SELECT 1 FROM keys WHERE total = (SELECT max(total) FROM keys) AND time > ?";
         connection.prepare_cached(sql)?.exists([wall_clock()])

@@ -76,8 +76,8 @@ impl Store {
         Ok(store)
     }
 
-    /// After the clock has been set back, any commit corrects the key log. This is for a broker that makes none. It
-    /// ignores temporary errors, because a broker has to start on a full disk in order to be drained.
+    /// Corrects the key log after the clock has been set back, as the next commit would. Call it at startup and while
+    /// idle. It ignores temporary errors, because a broker has to start on a full disk in order to be drained.
     fn correct_key_time(&mut self) -> rusqlite::Result<()> {
         let result = with_io_errors(|| match KeyLog::is_ahead(self.database.connection())? {
             true => self.database.transact(|connection| self.keys.append(connection, &[])),
