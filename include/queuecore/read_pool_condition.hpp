@@ -18,7 +18,7 @@
 #endif
 
 namespace queuecore::owning {
-inline namespace read_pool_v2 {
+inline namespace read_pool_v3 {
 namespace pool_detail {
 
 #ifdef __linux__
@@ -77,7 +77,7 @@ using Condition = std::condition_variable;
 #endif
 
 } // namespace pool_detail
-} // namespace read_pool_v2
+} // namespace read_pool_v3
 } // namespace queuecore::owning
 
 #endif

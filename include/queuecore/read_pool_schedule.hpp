@@ -8,6 +8,9 @@
 // 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
+// 5. A read goes to the idle worker with the fewest strikes, which are its failed queries since its last success. A bad
+//    connection is therefore used only while the better ones are busy, and one success clears its strikes. Among equals, a
+//    worker that has just failed goes last, so that a pool whose connections have all failed tries each of them.
 
 #ifndef QUEUECORE_READ_POOL_SCHEDULE_HPP
 #define QUEUECORE_READ_POOL_SCHEDULE_HPP
@@ -20,7 +23,7 @@
 #include <optional>
 
 namespace queuecore::owning {
-inline namespace read_pool_v2 {
+inline namespace read_pool_v3 {
 namespace pool_detail {
 
 using Clock = std::chrono::steady_clock;
@@ -31,6 +34,12 @@ inline Milliseconds backoff(std::uint64_t failures, Milliseconds longest) noexce
     if (failures < 2) return Milliseconds(0);
     return std::min(Milliseconds(10 << std::min<std::uint64_t>(failures - 2, 10)), longest);
 }
+
+// Two strikes tell a bad connection from one that had a transient error. With many more, a connection that hangs would
+// look best after an outage, because it fails more slowly than the others.
+inline constexpr std::size_t max_strikes = 2;
+// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
+inline constexpr Milliseconds callback_grace{100};
 
 enum class Outcome : std::uint8_t { succeeded, failed, timed_out };
 
@@ -73,23 +82,30 @@ class Schedule {
 
     // Assigns the next read to an idle worker. Returns nullptr if none may start now.
     std::shared_ptr<Read> start(std::size_t index, Clock::time_point now) noexcept {
+        Worker& worker = workers_[index];
+        const bool leaves_reads = has_better_worker(worker, now);
+        worker.expected_by.reset();
+        if (leaves_reads) return nullptr;
         auto next = first_startable(false, now);
         if (has_room_for_retry()) {
             const auto retry = first_startable(true, now);
             if (next == waiting_.end() || (retry != waiting_.end() && retry->first.turn < next->first.turn)) next = retry;
         }
         if (next == waiting_.end()) return nullptr;
-        Worker& worker = workers_[index];
         worker.is_retry = next->first.is_retry;
         worker.job = take(next);
         return worker.job.read;
     }
 
-    // When the next backoff of a queue ends.
-    std::optional<Clock::time_point> next_start_after(Clock::time_point now) const noexcept {
-        const auto next = waiting_.upper_bound({true, {now, UINT64_MAX}});
-        if (next == waiting_.end()) return std::nullopt;
-        return next->first.turn.first;
+    // When an idle worker has to ask again, because the backoff of a queue or the grace of a better worker ends.
+    std::optional<Clock::time_point> next_start_after(std::size_t index, Clock::time_point now) const noexcept {
+        std::optional<Clock::time_point> next;
+        const auto retry = waiting_.upper_bound({true, {now, UINT64_MAX}});
+        if (retry != waiting_.end()) next = retry->first.turn.first;
+        for (const Worker& other : workers_) {
+            if (other.strikes < strikes(index) && other.expected_by > now && (!next || other.expected_by < next)) next = other.expected_by;
+        }
+        return next;
     }
 
     // A worker's query has passed its deadline. Returns its read the first time.
@@ -101,10 +117,11 @@ class Schedule {
     }
 
     // A worker's query has returned. Returns false if it had timed out.
-    bool finish(std::size_t index, bool has_succeeded) noexcept {
+    bool finish(std::size_t index, bool has_succeeded, Clock::time_point now) noexcept {
         Worker& worker = workers_[index];
         if (!worker.is_overdue) record(worker, has_succeeded ? Outcome::succeeded : Outcome::failed);
         worker.job = {};
+        worker.expected_by = now + callback_grace;
         return !std::exchange(worker.is_overdue, false);
     }
 
@@ -118,6 +135,7 @@ class Schedule {
 
     bool is_running(std::size_t index) const noexcept { return workers_[index].job.read != nullptr; }
     bool is_overdue(std::size_t index) const noexcept { return workers_[index].is_overdue; }
+    std::size_t strikes(std::size_t index) const noexcept { return workers_[index].strikes; }
     std::size_t waiting() const noexcept { return waiting_.size(); }
     std::size_t running() const noexcept {
         return count_busy([](const Worker& /*worker*/) { return true; });
@@ -132,7 +150,9 @@ class Schedule {
         Job job{};
         bool is_retry = false;
         bool is_overdue = false;
-        std::uint64_t failures = 0; // at healthy queues, since its last success
+        std::uint64_t failures = 0;                     // at healthy queues, since its last success
+        std::size_t strikes = 0;                        // these include retries, or a broken worker could attract them all
+        std::optional<Clock::time_point> expected_by{}; // the end of its callback_grace, until it asks for a read again
     };
 
     template <typename Predicate>
@@ -166,6 +186,15 @@ class Schedule {
         return blocked + 1 < workers_.size() && count_busy([&](const Worker& worker) { return workers_of_queue(worker.job) > 1; }) == 0;
     }
 
+    // Rule 5.
+    bool has_better_worker(const Worker& worker, Clock::time_point now) const noexcept {
+        const auto rank = [](const Worker& any) { return std::make_pair(any.strikes, any.expected_by.has_value()); };
+        const auto is_better = [&](const Worker& other) {
+            return !other.job.read && (!other.expected_by || now < other.expected_by) && rank(other) < rank(worker);
+        };
+        return worker.strikes > 0 && std::any_of(workers_.begin(), workers_.end(), is_better);
+    }
+
     Job take(Line::iterator waiting) noexcept {
         std::vector<Place>& places = waiting->second.queue->places;
         places.erase(std::find(places.begin(), places.end(), waiting->first));
@@ -174,6 +203,7 @@ class Schedule {
 
     void record(Worker& worker, Outcome outcome) noexcept {
         QueueState& queue = *worker.job.queue;
+        worker.strikes = outcome == Outcome::succeeded ? 0 : std::min(worker.strikes + 1, max_strikes);
         if (outcome == Outcome::succeeded) {
             queue.failures = worker.failures = 0;
             return;
@@ -189,7 +219,7 @@ class Schedule {
 };
 
 } // namespace pool_detail
-} // namespace read_pool_v2
+} // namespace read_pool_v3
 } // namespace queuecore::owning
 
 #endif

@@ -7,7 +7,8 @@
 // 2. Exactly one thread completes a read: its worker, the timer, or the thread that takes it out of the line. The
 //    schedule decides which, under the mutex.
 // 3. A worker starts no query while the cancel hook runs for it, so the hook cannot hit another queue's query.
-// 4. Every change that could let a read start wakes one idle worker, and a worker that starts a read wakes the next.
+// 4. Every change that could let a read start wakes one idle worker for each number of strikes, because the schedule may
+//    refuse the others. A worker that starts a read does the same.
 
 #ifndef QUEUECORE_READ_POOL_WORKERS_HPP
 #define QUEUECORE_READ_POOL_WORKERS_HPP
@@ -15,8 +16,10 @@
 #include "read_pool_condition.hpp"
 #include "read_pool_schedule.hpp"
 
+#include <array>
+
 namespace queuecore::owning {
-inline namespace read_pool_v2 {
+inline namespace read_pool_v3 {
 namespace pool_detail {
 
 class Workers {
@@ -28,7 +31,7 @@ class Workers {
         const Lock lock(mutex_);
         if (is_stopping_) detail::throw_error(QC_ERR_STOPPED, stopped_message);
         schedule_.add({read, queue}, Clock::now());
-        has_work_.notify_one();
+        wake_worker();
     }
 
     void discard_waiting(const QueueState& queue) noexcept {
@@ -45,7 +48,7 @@ class Workers {
         if (!std::exchange(is_stopping_, true)) {
             for (Alarm& alarm : alarms_) alarm.next_cancel = Clock::now();
         }
-        has_work_.notify_all();
+        for (Condition& idle : has_work_) idle.notify_all();
         has_changed_.notify_all();
         while (auto read = schedule_.take_waiting()) fail(lock, std::move(read), QC_ERR_STOPPED, stopped_message);
     }
@@ -64,10 +67,10 @@ class Workers {
                 run_query(lock, worker, std::move(read));
                 while (cancelling_ == worker) has_changed_.wait(lock);
                 back_off(lock, schedule_.pause(worker));
-            } else if (const auto next = schedule_.next_start_after(now)) {
-                has_work_.wait_until(lock, *next);
+            } else if (const auto next = schedule_.next_start_after(worker, now)) {
+                has_work_[schedule_.strikes(worker)].wait_until(lock, *next);
             } else {
-                has_work_.wait(lock);
+                has_work_[schedule_.strikes(worker)].wait(lock);
             }
         }
     }
@@ -105,7 +108,8 @@ class Workers {
     }
 
     void wake_worker() noexcept {
-        if (schedule_.waiting() > 0) has_work_.notify_one();
+        if (schedule_.waiting() == 0) return;
+        for (Condition& idle : has_work_) idle.notify_one();
     }
 
     void run_query(Lock& lock, std::size_t worker, std::shared_ptr<Read> read) noexcept {
@@ -113,7 +117,7 @@ class Workers {
         lock.unlock();
         const bool has_succeeded = read->run(worker);
         lock.lock();
-        const bool is_in_time = schedule_.finish(worker, has_succeeded);
+        const bool is_in_time = schedule_.finish(worker, has_succeeded, Clock::now());
         const bool was_stopped = is_stopping_;
         wake_worker();
         if (was_stopped) has_changed_.notify_all();
@@ -160,8 +164,8 @@ class Workers {
     const Milliseconds timeout_;
     std::function<void(std::size_t)> cancel_; // only the timer uses it
     std::mutex mutex_{};
-    Condition has_work_{};    // for idle workers
-    Condition has_changed_{}; // for the timer, and for workers that pause
+    std::array<Condition, max_strikes + 1> has_work_{}; // for idle workers, by their strikes
+    Condition has_changed_{};                           // for the timer, and for workers that pause
     Schedule schedule_;
     std::vector<Alarm> alarms_; // by worker; valid while it runs a query
     std::optional<std::size_t> cancelling_{};
@@ -169,7 +173,7 @@ class Workers {
 };
 
 } // namespace pool_detail
-} // namespace read_pool_v2
+} // namespace read_pool_v3
 } // namespace queuecore::owning
 
 #endif

@@ -37,6 +37,7 @@ static int query(void *ctx, const qc_read *read, qc_page *page) {
     ADD(queries, 1);
     while (hangs && !GET(is_released)) sleep_us(1000);
     if (hangs) return 0; /* an interrupted query may well report no rows and no error */
+    if (has_key(read, "hangs on worker 0") && read->worker == 0) sleep_us(300000);
     if (has_key(read, "repeats a row")) add_row(page, (body){.sequence = read->first});
     if (has_key(read, "starts at the end")) add_row(page, (body){.sequence = read->last});
     if (has_key(read, "adds NULL")) FAILS(qc_page_add(page, NULL), 0, "NULL message");
@@ -198,6 +199,19 @@ static void a_late_empty_page_skips_no_message(void) {
     stop();
 }
 
+static void a_hanging_connection_does_not_slow_a_backlog(void) {
+    start(4, 200);
+    const qc_queue_id queue = add_backlog("hangs on worker 0", 20000);
+    for (long sequence = 0; sequence < 20000;) {
+        sequence = consume(queue);
+        if (sequence != 0) continue;
+        while (stats_of(pool).waiting + stats_of(pool).running > 0) sleep_us(1000); /* so that worker 0 is idle at each read */
+        next_ready();
+    }
+    CHECK_AT_MOST(stats_of(pool).timeouts, 2);
+    stop();
+}
+
 static void two_hung_queries_do_not_stop_healthy_queues(void) {
     start(4, 20);
     for (int i = 0; i < 2; ++i) start_read("hangs", 1);
@@ -311,6 +325,7 @@ int main(void) {
     a_bad_page_delivers_nothing_and_names_its_cause("starts at the end", "out of order");
     a_bad_page_delivers_nothing_and_names_its_cause("adds NULL", "NULL message");
     a_late_empty_page_skips_no_message();
+    a_hanging_connection_does_not_slow_a_backlog();
     two_hung_queries_do_not_stop_healthy_queues();
     a_removed_queue_neither_waits_for_its_query_nor_starts_one();
     a_destroyed_pool_keeps_its_completed_pages_and_fails_later_reads();

@@ -14,10 +14,13 @@ constexpr auto never = std::chrono::milliseconds::max();
 struct Gate {
     Query query() {
         return [this](Page& page, std::size_t /*worker*/) {
-            entered += 1;
-            wait_until([this] { return is_open.load(); });
+            block();
             fill(page);
         };
+    }
+    void block() {
+        entered += 1;
+        wait_until([this] { return is_open.load(); });
     }
     void wait_for_query() const {
         wait_until([this] { return entered > 0; });
@@ -149,6 +152,60 @@ void a_broken_connection_does_not_use_up_the_retries() {
     gate.is_open = true;
 }
 
+// The first connection that is used hangs from then on. The others fail every `error_interval`th query.
+void a_hanging_connection_does_not_slow_a_backlog(std::size_t workers, int error_interval) {
+    std::atomic<std::size_t> bad_worker{SIZE_MAX};
+    std::atomic<int> queries{0}, hangs{0};
+    std::atomic<bool> is_cancelled{false};
+    const ReadPool pool(workers, 200ms, [&](std::size_t /*worker*/) { is_cancelled = true; });
+    PoolHost host;
+    const auto query = [&](Page& page, std::size_t worker) {
+        if (++queries == 1) bad_worker = worker;
+        if (worker != bad_worker) return queries % error_interval == 0 ? fail(page, worker) : fill(page);
+        hangs += 1;
+        wait_until([&] { return is_cancelled.exchange(false); });
+        throw DiskError();
+    };
+    const auto queue = host.add(pool, query, 2'000);
+    host.run_until([&] { return queue->delivered == 2'000 || hangs > 2; });
+    CHECK_AT_MOST(hangs, 2);
+}
+
+// The retry waits for the overdue query, so the worker that has hung is the first to ask for it.
+void a_pool_whose_connections_have_all_failed_tries_each_of_them() {
+    std::atomic<std::size_t> bad_worker{SIZE_MAX};
+    std::atomic<int> queries{0}, hangs{0};
+    const ReadPool pool(2, 100ms);
+    PoolHost host;
+    const auto queue = host.add(pool, [&](Page& page, std::size_t worker) {
+        if (++queries <= 4) fail(page, worker);
+        if (queries == 5) bad_worker = worker;
+        if (worker != bad_worker) return fill(page);
+        hangs += 1;
+        std::this_thread::sleep_for(400ms);
+    });
+    host.run_until([&] { return queue->delivered == 100 || hangs > 2; });
+    CHECK_AT_MOST(hangs, 2);
+}
+
+void a_worker_that_has_failed_is_used_while_the_other_is_blocked(bool is_in_callback) {
+    Gate gate, armed;
+    ReadPool pool(2, never);
+    PoolHost host, other;
+    const auto queue = host.add(pool, fail);
+    queue->query = fill;
+    host.run_until([&] { return queue->delivered == 100; });
+    other.group.on_signal([&] { gate.block(); });
+    other.add(pool, is_in_callback ? armed.query() : gate.query());
+    CHECK(!other.group.next_ready());
+    armed.is_open = true;
+    gate.wait_for_query();
+    const auto healthy = host.add(pool, fill);
+    host.run_until([&] { return healthy->delivered == 100; });
+    gate.is_open = true;
+    pool.stop();
+}
+
 void removed_queues_cause_no_query() {
     Gate gate;
     const ReadPool pool(1, never);
@@ -218,6 +275,12 @@ int main() {
     a_failing_queue_backs_off_and_gets_its_own_error();
     a_short_outage_does_not_fail_every_queue();
     a_broken_connection_does_not_use_up_the_retries();
+    a_hanging_connection_does_not_slow_a_backlog(4, 1'000);
+    a_hanging_connection_does_not_slow_a_backlog(2, 1'000);
+    a_hanging_connection_does_not_slow_a_backlog(4, 10);
+    a_pool_whose_connections_have_all_failed_tries_each_of_them();
+    a_worker_that_has_failed_is_used_while_the_other_is_blocked(false);
+    a_worker_that_has_failed_is_used_while_the_other_is_blocked(true);
     removed_queues_cause_no_query();
     shutdown_loses_no_message();
     a_query_may_stop_its_pool();

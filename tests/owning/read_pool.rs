@@ -9,7 +9,7 @@ use queuecore::{Error, Heap, cursor};
 use std::io::ErrorKind;
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -212,6 +212,51 @@ fn a_queue_whose_reads_never_return_does_not_block_the_others() {
     gate.set();
     assert_eq!(waiting, 1, "the unreadable queue got a third worker");
     broker.drain(unreadable);
+}
+
+#[test]
+fn a_hanging_connection_does_not_slow_later_reads() {
+    let (pool, mut broker) = (pool(4, 20 * SHORT), Broker::new());
+    let first_worker = Arc::new(OnceLock::new());
+    for _ in 0..20 {
+        let first_worker = first_worker.clone();
+        let queue = broker.add(&pool, move |page, connection, lives| {
+            let worker = std::thread::current().id();
+            (if *first_worker.get_or_init(|| worker) == worker { hang } else { fill })(
+                page, connection, lives,
+            )
+        });
+        broker.drain(queue);
+        sleep(SHORT); // outlasts the pause of a worker that has failed twice
+    }
+    assert!(matches!(pool.stats().timeouts, 1 | 2), "{:?}", pool.stats());
+}
+
+#[test]
+fn a_worker_that_has_failed_is_used_while_the_other_is_blocked() {
+    for is_in_callback in [false, true] {
+        let (pool, mut broker, mut other) = (pool(2, NEVER), Broker::new(), Broker::new());
+        let queue = broker.add(&pool, once(|_, _, _| Err(DiskError)));
+        broker.drain(queue);
+        let (is_blocked, gate) = (Flag::default(), Flag::default());
+        let block = {
+            let (is_blocked, gate) = (is_blocked.clone(), gate.clone());
+            move || _ = (is_blocked.set(), gate.wait())
+        };
+        if is_in_callback {
+            let is_armed = Flag::default();
+            other.group.on_signal(block).unwrap();
+            other.add(&pool, blocked_until(&is_armed));
+            assert_eq!(other.group.next_ready(), None);
+            is_armed.set();
+        } else {
+            other.add(&pool, move |_, _, _| Ok(block()));
+        }
+        is_blocked.wait();
+        let queue = broker.add(&pool, fill);
+        broker.drain(queue);
+        gate.set();
+    }
 }
 
 #[test]

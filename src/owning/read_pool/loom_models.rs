@@ -76,3 +76,29 @@ fn a_read_that_races_with_its_timeout_gets_one_reply() {
 fn a_read_that_races_with_stop_gets_one_reply() {
     race(Duration::MAX, true);
 }
+
+#[test]
+fn a_read_that_a_failed_worker_refuses_reaches_the_other_one() {
+    let mut model = loom::model::Builder::new();
+    model.preemption_bound.get_or_insert(2);
+    model.check(|| {
+        TICK.set(Duration::from_millis(1));
+        let workers = Arc::new(Workers::new(2, Duration::MAX));
+        let threads = [0, 1].map(|worker| {
+            let workers = workers.clone();
+            thread::spawn(move || workers.run_worker(worker, &mut false))
+        });
+        for has_succeeded in [false, true, true] {
+            let (reply, replies) = channel();
+            let query = Box::new(move |has_failed: &mut bool| {
+                let is_reused = std::mem::replace(has_failed, !has_succeeded);
+                Answer { has_succeeded: has_succeeded && !is_reused, rows: Box::new(()) }
+            });
+            workers.submit(Request { reader: ReaderId(1), queue: 1 }, Read { query, reply: Box::new(reply) });
+            assert_eq!(replies.recv().expect("a reply"), Ok(()));
+        }
+        assert_eq!(workers.stats().failures, 1, "the worker that had failed took another read");
+        workers.stop();
+        threads.into_iter().for_each(|thread| thread.join().expect("no panic"));
+    });
+}

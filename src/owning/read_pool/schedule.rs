@@ -8,6 +8,9 @@
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
+//! 5. A read goes to the idle worker with the fewest strikes, which are its failed queries since its last success. A bad
+//!    connection is therefore used only while the better ones are busy, and one success clears its strikes. Among equals, a
+//!    worker that has just failed goes last, so that a pool whose connections have all failed tries each of them.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -17,6 +20,11 @@ use std::time::Duration;
 
 const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_WORKER_BACKOFF: Duration = Duration::from_millis(100);
+/// Two strikes tell a bad connection from one that had a transient error. With many more, a connection that hangs would
+/// look best after an outage, because it fails more slowly than the others.
+pub const MAX_STRIKES: usize = 2;
+/// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
+const CALLBACK_GRACE: Duration = Duration::from_millis(100);
 
 /// The delay after consecutive failures: none after the first, then 10 ms, which doubles up to `longest`.
 fn backoff(failures: u64, longest: Duration) -> Duration {
@@ -71,6 +79,10 @@ struct Worker {
     job: Option<Job>,
     /// Failures at healthy queues since its last success.
     failures: u64,
+    /// Unlike `failures`, these include retries, or a broken worker could attract them all.
+    strikes: usize,
+    /// The end of its `CALLBACK_GRACE`, from `step_away` until it asks for a read again.
+    expected_by: Option<Instant>,
 }
 
 pub struct Schedule<R> {
@@ -117,6 +129,11 @@ impl<R> Schedule<R> {
 
     /// Assigns the next read to an idle worker, if any may start now.
     pub fn start(&mut self, worker: usize, now: Instant) -> Option<R> {
+        let leaves_reads = self.has_better_worker(&self.workers[worker], now);
+        self.workers[worker].expected_by = None;
+        if leaves_reads {
+            return None;
+        }
         let retry = if self.has_room_for_retry() { self.first_startable(true, now) } else { None };
         let candidates = self.first_startable(false, now).into_iter().chain(retry);
         let (place, request) = candidates.min_by_key(|(place, _)| place.turn)?;
@@ -126,12 +143,21 @@ impl<R> Schedule<R> {
         self.waiting.remove(&place).map(|(_, read)| read)
     }
 
-    /// When the next backoff of a queue ends.
-    pub fn next_start_after(&self, now: Instant) -> Option<Instant> {
-        self.waiting
-            .range(Place { is_retry: true, turn: (now, u64::MAX) }..)
-            .next()
-            .map(|(place, _)| place.turn.0)
+    /// When an idle worker has to ask again, because the backoff of a queue or the grace of a better worker ends.
+    pub fn next_start_after(&self, worker: usize, now: Instant) -> Option<Instant> {
+        let backoff = self.waiting.range(Place { is_retry: true, turn: (now, u64::MAX) }..).next();
+        let better = self.workers.iter().filter(|other| other.strikes < self.strikes(worker));
+        let graces = better.filter_map(|other| other.expected_by).filter(|end| *end > now);
+        graces.chain(backoff.map(|(place, _)| place.turn.0)).min()
+    }
+
+    /// Records that a worker without a query is about to run the broker's callbacks.
+    pub fn step_away(&mut self, worker: usize, now: Instant) {
+        self.workers[worker].expected_by = Some(now + CALLBACK_GRACE);
+    }
+
+    pub fn strikes(&self, worker: usize) -> usize {
+        self.workers[worker].strikes
     }
 
     /// Records that a worker's query has passed its deadline.
@@ -140,7 +166,8 @@ impl<R> Schedule<R> {
     }
 
     /// Records that a worker's query has returned, and returns how long the worker pauses.
-    pub fn finish(&mut self, worker: usize, has_succeeded: bool) -> Duration {
+    pub fn finish(&mut self, worker: usize, has_succeeded: bool, now: Instant) -> Duration {
+        self.step_away(worker, now);
         self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed });
         let can_take_over =
             |other: &Worker| other.failures == 0 && other.job.is_none_or(|job| !job.is_overdue);
@@ -198,11 +225,19 @@ impl<R> Schedule<R> {
         blocked + 1 < self.workers.len() && self.jobs().all(|job| self.workers_of(job.request.queue) == 1)
     }
 
+    /// Rule 5.
+    fn has_better_worker(&self, worker: &Worker, now: Instant) -> bool {
+        let is_idle = |other: &Worker| other.job.is_none() && other.expected_by.is_none_or(|end| now < end);
+        let rank = |worker: &Worker| (worker.strikes, worker.expected_by.is_some());
+        worker.strikes > 0 && self.workers.iter().any(|other| is_idle(other) && rank(other) < rank(worker))
+    }
+
     /// Only a job's first outcome counts, so the result of an overdue query changes nothing.
     fn record(&mut self, worker: usize, outcome: Outcome) {
         let worker = &mut self.workers[worker];
         let Some(job) = worker.job.as_mut().filter(|job| !job.is_overdue) else { return };
         job.is_overdue = outcome == Outcome::TimedOut;
+        worker.strikes = if outcome == Outcome::Succeeded { 0 } else { MAX_STRIKES.min(worker.strikes + 1) };
         if let Some(queue) = self.queues.get_mut(&job.request.reader) {
             queue.failures = if outcome == Outcome::Succeeded { 0 } else { queue.failures + 1 };
         }

@@ -3,6 +3,7 @@
 use super::Stats;
 use super::schedule::{ReaderId, Request, Schedule};
 use crate::random::{Random, rounds, sampled};
+use std::cmp::Ordering::{Equal, Greater, Less};
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -34,6 +35,8 @@ struct Model {
     waiting: Vec<Read>,
     running: Vec<Query>,
     log: Vec<(Query, Outcome)>,
+    /// The workers that have not asked for a read since their last query, and when that returned.
+    away: Vec<(usize, u64)>,
 }
 
 fn delay(failures: usize) -> u64 {
@@ -70,7 +73,23 @@ impl Model {
             && (!queues.contains(&queue) || has_spare_worker)
     }
 
+    fn strikes(&self, worker: usize) -> usize {
+        self.since_success(|query| query.worker == worker).take(2).count()
+    }
+
     fn start(&mut self, worker: usize, now: u64) -> Option<u64> {
+        let away_for = |worker| self.away.iter().find(|away| away.0 == worker).map(|away| now - away.1);
+        let has_just_failed = self.strikes(worker) > 0 && away_for(worker).is_some();
+        let mut idle = (0..self.workers).filter(|other| self.count(|query| query.worker == *other) == 0);
+        let leaves_reads = idle.any(|other| match self.strikes(other).cmp(&self.strikes(worker)) {
+            Less => away_for(other).unwrap_or(0) < 100,
+            Equal => has_just_failed && away_for(other).is_none(),
+            Greater => false,
+        });
+        self.away.retain(|away| away.0 != worker);
+        if leaves_reads {
+            return None;
+        }
         self.waiting.sort_by_key(|read| read.due);
         let next = self.waiting.iter().position(|read| read.due <= now && self.allows(read.queue))?;
         let read = self.waiting.remove(next);
@@ -78,8 +97,9 @@ impl Model {
         Some(read.number)
     }
 
-    fn finish(&mut self, index: usize, has_succeeded: bool) -> Duration {
+    fn finish(&mut self, index: usize, has_succeeded: bool, now: u64) -> Duration {
         let query = self.running.remove(index);
+        self.away.push((query.worker, now));
         if !query.is_overdue {
             self.log.push((query, if has_succeeded { Success } else { Failure }));
         }
@@ -130,8 +150,8 @@ fn run(seed: u64) {
             Some(index) if random.one_in(2) => {
                 let has_succeeded = random.one_in(success_odds);
                 assert_eq!(
-                    schedule.finish(worker, has_succeeded),
-                    model.finish(index, has_succeeded),
+                    schedule.finish(worker, has_succeeded, at(now)),
+                    model.finish(index, has_succeeded, now),
                     "seed {seed}"
                 );
             }
@@ -142,8 +162,10 @@ fn run(seed: u64) {
             }
             Some(_) => {}
         }
-        let next_start = model.waiting.iter().map(|read| read.due).filter(|due| *due > now).min();
-        assert_eq!(schedule.next_start_after(at(now)), next_start.map(at), "seed {seed}");
+        let better = model.away.iter().filter(|away| model.strikes(away.0) < model.strikes(worker));
+        let times = model.waiting.iter().map(|read| read.due).chain(better.map(|away| away.1 + 100));
+        let next_start = times.filter(|time| *time > now).min();
+        assert_eq!(schedule.next_start_after(worker, at(now)), next_start.map(at), "seed {seed}");
         assert_eq!(schedule.stats(), model.stats(), "seed {seed}");
     }
 }
