@@ -1,9 +1,12 @@
 # Tells find_package(queuecore VERSION) whether this copy fits. It does if it has the same soname, and is not older.
 
-set(_queuecore_root "${CMAKE_CURRENT_LIST_DIR}")
-while(NOT EXISTS "${_queuecore_root}/include/queuecore.h" AND NOT _queuecore_root STREQUAL "/")
-  get_filename_component(_queuecore_root "${_queuecore_root}" DIRECTORY)
-endwhile()
+include("${CMAKE_CURRENT_LIST_DIR}/queuecoreRoot.cmake")
+if(NOT _queuecore_root)
+  # CMake then continues its search, and shows this text if it finds no other copy.
+  set(PACKAGE_VERSION "unknown, because include/queuecore.h is missing")
+  set(PACKAGE_VERSION_UNSUITABLE TRUE)
+  return()
+endif()
 file(STRINGS "${_queuecore_root}/include/queuecore.h" _queuecore_line REGEX "^#define QC_VERSION ")
 string(REGEX REPLACE ".*\\(([0-9]+) << 16 \\| ([0-9]+) << 8 \\| ([0-9]+)\\).*" "\\1.\\2.\\3"
        PACKAGE_VERSION "${_queuecore_line}")

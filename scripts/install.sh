@@ -25,7 +25,7 @@ install -Dm 644 -t "$root/include" include/queuecore.h include/queuecore.hpp
 install -Dm 644 -t "$root/include/queuecore" include/queuecore/*.hpp
 install -Dm 644 -t "$root/include/queuecore/blazingmq" bindings/blazingmq/*.h
 install -Dm 644 -t "$root/include/queuecore/blazingmq/backlog" bindings/blazingmq/backlog/*.h
-install -Dm 644 -t "$root/$libdir/cmake/queuecore" cmake/queuecoreConfig.cmake cmake/queuecoreConfigVersion.cmake
+install -Dm 644 -t "$root/$libdir/cmake/queuecore" cmake/*.cmake
 mkdir -p "$root/$libdir/pkgconfig"
 sed "s|@VERSION@|$version|; s|@INCLUDE_FROM_LIB@|$(realpath -ms --relative-to="/$libdir" /include)|" \
     cmake/queuecore.pc.in >"$root/$libdir/pkgconfig/queuecore.pc"
