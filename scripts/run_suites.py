@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import astuple, dataclass
+from dataclasses import astuple, dataclass, replace
 from itertools import groupby
 from pathlib import Path
 
@@ -53,9 +53,11 @@ def count_line(line: str) -> Counts:
         return Counts(passed=1) if " Passed " in line else Counts(failed=1)
     if unittest := re.match(r"Ran (\d+) tests? in ", line):
         return Counts(passed=int(unittest[1]))
-    if line.startswith("FAILED (") and (failures := sum(map(int, re.findall(r"(?:failures|errors)=(\d+)", line)))):
-        # Correct the count: unittest's earlier line "Ran N tests" made these failed tests count as passed.
-        return Counts(passed=-failures, failed=failures)
+    if re.match(r"(OK|FAILED) \(", line):
+        # Correct the count: unittest's earlier line "Ran N tests" made these tests count as passed.
+        failed = sum(map(int, re.findall(r"(?:\(failures|errors|unexpected successes)=(\d+)", line)))
+        skipped = sum(map(int, re.findall(r"(?:skipped|expected failures)=(\d+)", line)))
+        return Counts(-failed - skipped, failed, skipped)
     if line.startswith("ok  "):
         return Counts(passed=1)
     if line.startswith("SKIPPED: "):
@@ -82,6 +84,8 @@ def make(target: str) -> tuple[bool, Counts, float]:
             counts += count_line(line)
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
+    # unittest counts each subtest that fails or is skipped, so its corrections can exceed the number of tests.
+    counts = replace(counts, passed=max(counts.passed, 0))
     return process.returncode == 0, counts, usage.ru_utime + usage.ru_stime
 
 

@@ -13,6 +13,9 @@ cargo: ; @echo 'test result: FAILED. 5 passed; 2 failed; 1 ignored; 0 measured';
 crash: ; @echo 'test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured'; false
 ctest: ; @echo ' 1/10 Test  #2: a.c ....   Passed    0.01 sec'; echo '10/10 Test #10: b.c ....***Timeout 120.00 sec'; false
 unittest: ; @echo 'Ran 7 tests in 0.1s' >&2; echo 'FAILED (failures=2, errors=1)' >&2; false
+skips: ; @echo 'Ran 3 tests in 0.1s'; echo 'OK (skipped=2)'
+mixed: ; @echo 'Ran 9 tests in 0.1s'; echo 'FAILED (errors=1, skipped=2, expected failures=1, unexpected successes=1)'; false
+subtests: ; @echo 'Ran 1 test in 0.1s'; echo 'OK (skipped=3)'
 maven: ; @'{SCRIPTS}/count_java_tests.py' report.xml truncated.xml; false
 script: ; @echo 'ok  one'; echo 'SKIPPED: another'
 word := default
@@ -47,6 +50,10 @@ class RunSuitesTest(unittest.TestCase):
 
     def test_a_skipped_test_is_shown_and_is_no_failure(self) -> None:
         self.check("script", 0, ["script 1 passed, 0 failed, 1 skipped", "total", "1 passed, 0 failed"])
+
+    def test_a_case_that_unittest_skips_has_not_passed(self) -> None:
+        self.check("skips mixed subtests", 1, ["skips 1 passed, 0 failed, 2 skipped", "mixed 4 passed, 2 failed, 3 skipped",
+                                               "subtests 0 passed, 0 failed, 3 skipped", "total", "5 passed, 2 failed"])
 
     def test_later_suites_run_after_a_failure(self) -> None:
         self.check("cargo ctest unittest", 1, ["cargo 5 passed, 2 failed, 1 skipped", "ctest 1 passed, 1 failed",
