@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import stomp  # type: ignore[import]
+import stomp  # type: ignore
 
 MEMORY_MIB = 8
 MESSAGE_BYTES = 4000

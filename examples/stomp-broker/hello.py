@@ -2,7 +2,7 @@ import queue
 import sys
 import uuid
 
-import stomp  # type: ignore[import]
+import stomp  # type: ignore
 
 frames: "queue.Queue[stomp.utils.Frame]" = queue.Queue()
 listener = stomp.ConnectionListener()

@@ -8,7 +8,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-import stomp  # type: ignore[import]
+import stomp  # type: ignore
 
 from broker import BrokerTest, ProtocolTest
 from client import MIB, TIMEOUT, new_queue
