@@ -189,7 +189,7 @@ unsafe impl Allocator for Heap {
     fn allocate(&self, layout: Layout) -> std::result::Result<NonNull<[u8]>, AllocError> {
         let Some(source) = self.source() else { return Global.allocate(layout) };
         if layout.size() == 0 {
-            return Ok(NonNull::slice_from_raw_parts(layout.dangling_ptr(), 0));
+            return Global.allocate(layout); // returns an aligned dangling pointer, without allocating
         }
         let block = source.allocate(layout).ok_or(AllocError)?;
         source.bytes.fetch_add(layout.size(), Relaxed);

@@ -133,7 +133,7 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
     if hundredfold_size <= parent.limit {
         return threshold;
     }
-    std::hint::cold_path();
+    crate::cold_path();
     u64::from(threshold).saturating_sub(hundredfold_size / parent.limit) as u32
 }
 

@@ -97,7 +97,9 @@ impl Outbox {
 
     /// Moves replies to the output, in order. Returns whether any are still waiting for a commit.
     pub fn release_replies(&mut self, durable: Position) -> bool {
-        while let Some(reply) = self.held_replies.pop_front_if(|reply| durable.has_reached(reply.after)) {
+        while self.held_replies.front().is_some_and(|reply| durable.has_reached(reply.after))
+            && let Some(reply) = self.held_replies.pop_front()
+        {
             let output = self.output();
             output.bytes.extend_from_slice(&reply.frame);
             output.reply_bytes += reply.memory_size();
