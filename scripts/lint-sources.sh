@@ -4,7 +4,8 @@
 #
 # clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their formatting since the
 # latest release, at which all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy
-# has changed, it checks every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
+# may have become stricter, it checks every file by itself, so that the static analyzer also visits the functions of a header that no
+# source reaches.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
@@ -100,7 +101,9 @@ if (($# == 0)); then
     moved=$(git ls-tree -r --name-only $baseline docs/examples | sed 's|^docs/||')
     list=$(files_since $baseline A | grep --invert-match --line-regexp --fixed-strings "$moved")
     mapfile -t reported_files <<<"$list"
-    if [[ ${LINT:-} != all ]] && git diff --quiet "$latest" -- .clang-tidy; then
+    # Adding a line that turns off a check cannot make a file fail.
+    stricter=$(git show "$latest:.clang-tidy" | diff - .clang-tidy | grep '^[<>]' | grep --invert-match '^> *-[a-z]' || true)
+    if [[ ${LINT:-} != all && -z $stricter ]]; then
         # javac is quick, and a change to one Java class can cause a warning in another.
         changed=$(files_since "$latest" AM | without_reformatted "$latest" && git ls-files '*.java')
         list=$(grep --line-regexp --fixed-strings "$changed" <<<"$list")

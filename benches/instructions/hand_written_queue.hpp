@@ -5,6 +5,7 @@
 #include <queuecore.h>
 
 #include <atomic>
+#include <cstdint>
 #include <deque>
 #include <memory>
 #include <unordered_map>

@@ -56,7 +56,8 @@ class AtomicCounter {
 
     void increase(std::int64_t bytes) {
         for (AtomicCounter* level = this; level != nullptr; level = level->parent_) {
-            if (level->percent_of(level->bytes_ += bytes) != level->percent_) level->publish();
+            const std::int64_t total = level->bytes_ += bytes;
+            if (level->percent_of(total) != level->percent_) level->publish();
         }
     }
     void decrease(std::int64_t bytes) { increase(-bytes); }

@@ -290,7 +290,7 @@ class History {
         if constexpr (is_inline) {
             V value;
             std::memcpy(static_cast<void*>(std::addressof(value)), &stored, sizeof value);
-            return value;
+            return value; // NOLINT(clang-analyzer-core.uninitialized.UndefReturn): memcpy has initialized it
         } else {
             return *reinterpret_cast<V*>(static_cast<std::uintptr_t>(stored));
         }

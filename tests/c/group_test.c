@@ -85,7 +85,8 @@ static void test_the_loop_and_calls_from_a_store(void) {
         CHECK(id == busy.id && ctx == &busy && qc_group_pull(group, id, 20, messages, &count) == QC_OK);
         CHECK(qc_group_next_ready(group, &id, &ctx) == QC_OK);
         for (size_t i = 0; i < count; ++i) {
-            CHECK(messages[i].sequence == ++acknowledged && qc_group_ack(group, busy.id, acknowledged) == QC_OK);
+            CHECK(messages[i].sequence == ++acknowledged);
+            CHECK(qc_group_ack(group, busy.id, acknowledged) == QC_OK);
             free_body(&messages[i]);
         }
     }

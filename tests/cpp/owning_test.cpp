@@ -283,6 +283,7 @@ void the_signal_of_a_page_may_wait_for_the_loop() {
         has_loop_gone_on.get_future().wait();
     });
     broker.start_deferred_read();
+    // NOLINTNEXTLINE(bugprone-unused-local-non-trivial-variable): its destructor joins the thread
     const auto worker = std::async(std::launch::async, [&] { broker.deferred->finish(); });
     has_signal_begun.get_future().wait();
     CHECK_EQUAL(broker.group->next_ready().queue, broker.queue);

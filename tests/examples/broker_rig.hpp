@@ -77,7 +77,9 @@ struct Rig : Fixture {
         run([&] {
             const auto producer = std::make_shared<ProducerId>();
             const auto send = [this, producer, queue = id(name), next = std::make_shared<int>(first), last, bytes] {
-                while (*next <= last && broker->producers().publish(*producer, queue, order((*next)++, bytes), count_outcome())) {}
+                while (*next <= last) {
+                    if (!broker->producers().publish(*producer, queue, order((*next)++, bytes), count_outcome())) break;
+                }
             };
             *producer = broker->producers().add(send);
             send();

@@ -5,13 +5,16 @@
 //
 // Unlike doctest's own main, it fails if no test ran, or if one of several names matched nothing. doctest's timeouts
 // cannot replace this one, because doctest checks them only after a test has returned.
+#ifndef __clang_analyzer__ // which reports false leaks in doctest's implementation
 #define DOCTEST_CONFIG_IMPLEMENT
+#endif
 
 #include "seeds.hpp"
 #include "test_case.hpp"
 
 #include <algorithm>
 #include <fnmatch.h>
+#include <iostream>
 #include <set>
 #include <sstream>
 #include <vector>

@@ -18,6 +18,7 @@ class Schedule {
     void after(Nanoseconds delay, Event event) { at(now_ + delay, std::move(event)); }
     void every(Nanoseconds period, const Event& event) { every(period, period, event); }
     void every(Nanoseconds period, Nanoseconds first_delay, const Event& event) {
+        // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer loses track of the copied std::function
         after(first_delay, [this, period, event] {
             event();
             every(period, event);

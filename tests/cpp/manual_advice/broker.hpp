@@ -49,6 +49,7 @@ struct Broker {
 
     void after(std::int64_t delay, Task task) { events.emplace(now + delay, std::move(task)); }
     void every(std::int64_t period, const Task& task) {
+        // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer loses track of the copied std::function
         after(period, [this, period, task] {
             task();
             every(period, task);
@@ -65,6 +66,7 @@ struct Broker {
     }
     // Runs `granted` as a task, once the tracker counts the bytes.
     void admit(Usage& tracker, std::uint64_t bytes, const Task& granted) {
+        // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer loses track of the copied std::function
         tracker.admit_async(bytes, [this, granted](qc_status status) {
             if (status == QC_OK) after(0, granted);
         });
