@@ -12,6 +12,11 @@ echo "clippy for loom" &&
         cargo clippy --lib --profile test --locked --quiet -- -D warnings
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
 echo "shell scripts" && shellcheck -x scripts/{.,compat}/*.sh benches/{.,history,stomp}/*.sh .ci/run
+# Debian and Ubuntu do not package actionlint.
+PATH=$PATH:$target/actionlint/bin
+if ! command -v actionlint >/dev/null && command -v micromamba >/dev/null; then
+    quietly micromamba create --yes --prefix "$target/actionlint" --override-channels --channel conda-forge actionlint || true
+fi
 if command -v actionlint >/dev/null; then
     echo "workflows" && actionlint
 else
