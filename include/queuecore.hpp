@@ -7,6 +7,8 @@
 // Errors are exceptions of type queuecore::Error. Most outcomes that a caller must expect (full, not found, timeout, stopped)
 // are return values instead, but a pull throws them, and so does an asynchronous request that cannot start to wait. Objects
 // can be moved, not copied. Options are those of queuecore.h; struct_size is set here.
+//
+// The classes do not compile with -fno-exceptions. Use queuecore.h in such a program.
 
 #ifndef QUEUECORE_HPP
 #define QUEUECORE_HPP

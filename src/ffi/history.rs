@@ -31,7 +31,7 @@ pub struct qc_history_options {
     pub max_live: u64,
     /// Beyond this many erased messages that are remembered, the oldest are forgotten early. 0: no limit.
     pub max_remembered: u64,
-    /// 0: random, since clients choose the keys. Set it for reproducible tests only.
+    /// 0: random (from getrandom), since clients choose the keys. Set it for reproducible tests only.
     pub hash_seed: u64,
     pub allocator: qc_allocator,
     /// 1: a remembered key keeps its value, for 8 more bytes. So a duplicate names its original.

@@ -144,7 +144,7 @@ pub struct Options {
     pub max_live: u64,
     /// Beyond this many remembered keys, the oldest are forgotten early. 0: no limit.
     pub max_remembered: u64,
-    /// 0: random, since clients choose the keys. Set it only for reproducible tests.
+    /// 0: random (from `getrandom`), since clients choose the keys. Set it only for reproducible tests.
     pub hash_seed: u64,
 }
 

@@ -33,7 +33,14 @@ final class Native {
      * each later use of the class would be a {@code NoClassDefFoundError} that does not say why.
      */
     static void checkVersion() {
-        if (layout(Slots.Layout.VERSION) != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
+        int layoutVersion;
+        try {
+            layoutVersion = layout(Slots.Layout.VERSION);
+        } catch (UnsatisfiedLinkError e) {
+            throw (Error) new UnsatisfiedLinkError("queuecore's native library has no methods for " + Native.class.getName()
+                    + ". If you shade the jar, do not relocate its package").initCause(e);
+        }
+        if (layoutVersion != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
             throw new UnsatisfiedLinkError("queuecore " + NativeLibrary.version() + " does not fit this jar. Use the library of the"
                     + " same version");
         }

@@ -27,6 +27,9 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>The counter is in native memory, which is freed when the tracker is garbage-collected. Java changes it without a native call as
  * long as nothing follows from that.
+ *
+ * <p>Do not relocate this package when you shade the jar, because JNI finds native methods by their package name. If the JVM also runs
+ * queuecore's ActiveMQ agent, use the same version of both jars, because the agent's copy of this class takes precedence.
  */
 public final class UsageTracker implements AutoCloseable {
     /** The largest limit, and the largest change: 64 PiB. */

@@ -1,7 +1,9 @@
 package org.queuecore;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.queuecore.SeparateJvm.expect;
 
@@ -95,6 +97,26 @@ class LibraryCopyTest {
     @EnabledForJreRange(maxVersion = 17)
     void aSecurityPolicyNeedNotKnowTheProperty() throws Exception {
         SeparateJvm.run(HiddenProperty.class);
+    }
+
+    /** The new package name has the same length, so replacing it leaves the class files valid. */
+    @Test
+    void aRelocatedTrackerNamesTheCause() throws Exception {
+        ClassLoader shaded = new ClassLoader(getClass().getClassLoader()) {
+            @Override
+            protected Class<?> findClass(String name) throws ClassNotFoundException {
+                String file = name.replace("org.elsewhere", "org.queuecore").replace('.', '/') + ".class";
+                try (InputStream original = getResourceAsStream(file)) {
+                    String code = new String(original.readAllBytes(), ISO_8859_1).replace("org/queuecore", "org/elsewhere");
+                    return defineClass(name, code.getBytes(ISO_8859_1), 0, code.length());
+                } catch (IOException e) {
+                    throw new ClassNotFoundException(name, e);
+                }
+            }
+        };
+        Class<?> type = shaded.loadClass("org.elsewhere.UsageTracker");
+        Throwable cause = assertThrows(ReflectiveOperationException.class, () -> type.getConstructor(long.class).newInstance(1)).getCause();
+        assertTrue(cause instanceof UnsatisfiedLinkError && cause.getMessage().contains("do not relocate"), cause.toString());
     }
 
     static final class TwoClassLoaders {

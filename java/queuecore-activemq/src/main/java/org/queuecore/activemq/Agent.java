@@ -14,6 +14,9 @@ import org.queuecore.UsageTracker;
  *
  * <p>It changes classes when the broker loads them. If something is missing, unknown or turned off, they stay as they are,
  * and {@link Status} says why. The broker always starts.
+ *
+ * <p>The agent bundles the tracker's classes, which take precedence over an application's own copy, so use the same version of both
+ * jars. Do not relocate either, because JNI finds native methods by their package name.
  */
 public final class Agent implements ClassFileTransformer {
     private static final String BROKER = "org/apache/activemq/broker/BrokerService";
