@@ -14,7 +14,8 @@ namespace queuecore::owning {
 // therefore renames this namespace, so that each module keeps its own version. Programs never spell the name.
 inline namespace read_pool_v3 {
 
-/// Runs the reads of a blocking store on a fixed number of worker threads, with timeouts and retry backoff.
+/// Runs the reads of a blocking store on a fixed number of worker threads, with timeouts and retry backoff. A worker
+/// whose query has hung stays idle while healthier ones keep up.
 ///
 /// Give each queue's store a Reader, and submit the page from its `read`:
 ///

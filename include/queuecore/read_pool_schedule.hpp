@@ -8,9 +8,9 @@
 // 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-// 5. A read goes to the idle worker with the fewest strikes, which are its failed queries since its last success. A bad
-//    connection is therefore used only while the better ones are busy, and one success clears its strikes. Among equals, a
-//    worker that has just failed goes last, so that a pool whose connections have all failed tries each of them.
+// 5. A worker whose query has hung leaves the reads to idle workers with fewer strikes, until it succeeds again. Strikes are
+//    a worker's consecutive failures of any kind, up to two. When it returns from a query, it also lets those with as many
+//    strikes go first, so that a pool whose connections have all failed tries each of them.
 
 #ifndef QUEUECORE_READ_POOL_SCHEDULE_HPP
 #define QUEUECORE_READ_POOL_SCHEDULE_HPP
@@ -35,6 +35,8 @@ inline Milliseconds backoff(std::uint64_t failures, Milliseconds longest) noexce
     return std::min(Milliseconds(10 << std::min<std::uint64_t>(failures - 2, 10)), longest);
 }
 
+// A query has hung if it times out, or fails after this long, as with a statement timeout. Quicker failures cost little.
+inline constexpr Milliseconds shortest_hang{100};
 // Two strikes tell a bad connection from one that had a transient error. With many more, a connection that hangs would
 // look best after an outage, because it fails more slowly than the others.
 inline constexpr std::size_t max_strikes = 2;
@@ -92,6 +94,7 @@ class Schedule {
             if (next == waiting_.end() || (retry != waiting_.end() && retry->first.turn < next->first.turn)) next = retry;
         }
         if (next == waiting_.end()) return nullptr;
+        worker.started = now;
         worker.is_retry = next->first.is_retry;
         worker.job = take(next);
         return worker.job.read;
@@ -103,7 +106,7 @@ class Schedule {
         const auto retry = waiting_.upper_bound({true, {now, UINT64_MAX}});
         if (retry != waiting_.end()) next = retry->first.turn.first;
         for (const Worker& other : workers_) {
-            if (other.strikes < strikes(index) && other.expected_by > now && (!next || other.expected_by < next)) next = other.expected_by;
+            if (other.strikes < handicap(index) && other.expected_by > now && (!next || other.expected_by < next)) next = other.expected_by;
         }
         return next;
     }
@@ -112,14 +115,14 @@ class Schedule {
     std::shared_ptr<Read> time_out(std::size_t index) noexcept {
         Worker& worker = workers_[index];
         if (std::exchange(worker.is_overdue, true)) return nullptr;
-        record(worker, Outcome::timed_out);
+        record(worker, Outcome::timed_out, true);
         return worker.job.read;
     }
 
     // A worker's query has returned. Returns false if it had timed out.
     bool finish(std::size_t index, bool has_succeeded, Clock::time_point now) noexcept {
         Worker& worker = workers_[index];
-        if (!worker.is_overdue) record(worker, has_succeeded ? Outcome::succeeded : Outcome::failed);
+        if (!worker.is_overdue) record(worker, has_succeeded ? Outcome::succeeded : Outcome::failed, now - worker.started >= shortest_hang);
         worker.job = {};
         worker.expected_by = now + callback_grace;
         return !std::exchange(worker.is_overdue, false);
@@ -133,9 +136,11 @@ class Schedule {
         return backoff(worker.failures, Milliseconds(100));
     }
 
+    // The strikes that rule 5 holds against a worker. With none, it takes any read that may start.
+    std::size_t handicap(std::size_t index) const noexcept { return workers_[index].has_hung ? workers_[index].strikes : 0; }
+
     bool is_running(std::size_t index) const noexcept { return workers_[index].job.read != nullptr; }
     bool is_overdue(std::size_t index) const noexcept { return workers_[index].is_overdue; }
-    std::size_t strikes(std::size_t index) const noexcept { return workers_[index].strikes; }
     std::size_t waiting() const noexcept { return waiting_.size(); }
     std::size_t running() const noexcept {
         return count_busy([](const Worker& /*worker*/) { return true; });
@@ -148,10 +153,12 @@ class Schedule {
 
     struct Worker {
         Job job{};
+        Clock::time_point started{};
         bool is_retry = false;
         bool is_overdue = false;
         std::uint64_t failures = 0;                     // at healthy queues, since its last success
         std::size_t strikes = 0;                        // these include retries, or a broken worker could attract them all
+        bool has_hung = false;                          // since its last success
         std::optional<Clock::time_point> expected_by{}; // the end of its callback_grace, until it asks for a read again
     };
 
@@ -192,7 +199,7 @@ class Schedule {
         const auto is_better = [&](const Worker& other) {
             return !other.job.read && (!other.expected_by || now < other.expected_by) && rank(other) < rank(worker);
         };
-        return worker.strikes > 0 && std::any_of(workers_.begin(), workers_.end(), is_better);
+        return worker.has_hung && std::any_of(workers_.begin(), workers_.end(), is_better);
     }
 
     Job take(Line::iterator waiting) noexcept {
@@ -201,9 +208,10 @@ class Schedule {
         return std::move(waiting_.extract(waiting).mapped());
     }
 
-    void record(Worker& worker, Outcome outcome) noexcept {
+    void record(Worker& worker, Outcome outcome, bool is_slow) noexcept {
         QueueState& queue = *worker.job.queue;
         worker.strikes = outcome == Outcome::succeeded ? 0 : std::min(worker.strikes + 1, max_strikes);
+        worker.has_hung = outcome != Outcome::succeeded && (worker.has_hung || is_slow);
         if (outcome == Outcome::succeeded) {
             queue.failures = worker.failures = 0;
             return;

@@ -7,8 +7,8 @@
 // 2. Exactly one thread completes a read: its worker, the timer, or the thread that takes it out of the line. The
 //    schedule decides which, under the mutex.
 // 3. A worker starts no query while the cancel hook runs for it, so the hook cannot hit another queue's query.
-// 4. Every change that could let a read start wakes one idle worker for each number of strikes, because the schedule may
-//    refuse the others. A worker that starts a read does the same.
+// 4. Every change that could let a read start wakes one idle worker of each handicap, because the schedule may refuse
+//    some of them. A worker that starts a read does the same.
 
 #ifndef QUEUECORE_READ_POOL_WORKERS_HPP
 #define QUEUECORE_READ_POOL_WORKERS_HPP
@@ -68,9 +68,9 @@ class Workers {
                 while (cancelling_ == worker) has_changed_.wait(lock);
                 back_off(lock, schedule_.pause(worker));
             } else if (const auto next = schedule_.next_start_after(worker, now)) {
-                has_work_[schedule_.strikes(worker)].wait_until(lock, *next);
+                has_work_[schedule_.handicap(worker)].wait_until(lock, *next);
             } else {
-                has_work_[schedule_.strikes(worker)].wait(lock);
+                has_work_[schedule_.handicap(worker)].wait(lock);
             }
         }
     }
@@ -164,7 +164,7 @@ class Workers {
     const Milliseconds timeout_;
     std::function<void(std::size_t)> cancel_; // only the timer uses it
     std::mutex mutex_{};
-    std::array<Condition, max_strikes + 1> has_work_{}; // for idle workers, by their strikes
+    std::array<Condition, max_strikes + 1> has_work_{}; // for idle workers, by their handicap
     Condition has_changed_{};                           // for the timer, and for workers that pause
     Schedule schedule_;
     std::vector<Alarm> alarms_; // by worker; valid while it runs a query

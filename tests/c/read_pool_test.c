@@ -12,7 +12,8 @@ static qc_usage *memory;
 static event_loop *loop;
 static qc_read_pool *pool;
 static long queries;
-static bool is_released, is_in_cancel;
+static size_t first_worker;
+static bool is_released, is_in_cancel, is_in_wake_up;
 
 static void check_last_error(const char *text) {
     if (strstr(qc_last_error(), text) != NULL) return;
@@ -34,10 +35,10 @@ static int query(void *ctx, const qc_read *read, qc_page *page) {
     CHECK(is_blocked(SIGTERM));
     CHECK(!is_blocked(SIGSEGV));
     const bool hangs = has_key(read, "hangs") && !GET(is_released);
-    ADD(queries, 1);
+    if (ADD(queries, 1) == 1) SET(first_worker, read->worker);
     while (hangs && !GET(is_released)) sleep_us(1000);
     if (hangs) return 0; /* an interrupted query may well report no rows and no error */
-    if (has_key(read, "hangs on worker 0") && read->worker == 0) sleep_us(300000);
+    if (has_key(read, "hangs on the first worker") && read->worker == GET(first_worker)) sleep_us(300000);
     if (has_key(read, "repeats a row")) add_row(page, (body){.sequence = read->first});
     if (has_key(read, "starts at the end")) add_row(page, (body){.sequence = read->last});
     if (has_key(read, "adds NULL")) FAILS(qc_page_add(page, NULL), 0, "NULL message");
@@ -65,7 +66,7 @@ static qc_read_callbacks callbacks = {sizeof callbacks, NULL, query, discard, NU
 static void start(size_t workers, int64_t timeout_ms) {
     alarm(100);
     queries = 0;
-    is_released = false;
+    is_released = is_in_cancel = false;
     OK(qc_usage_create(NULL, &memory));
     loop = create_loop(memory);
     OK(qc_read_pool_create(&callbacks, workers, timeout_ms * MILLISECOND_NS, &pool));
@@ -201,13 +202,14 @@ static void a_late_empty_page_skips_no_message(void) {
 
 static void a_hanging_connection_does_not_slow_a_backlog(void) {
     start(4, 200);
-    const qc_queue_id queue = add_backlog("hangs on worker 0", 20000);
+    const qc_queue_id queue = add_backlog("hangs on the first worker", 20000);
     for (long sequence = 0; sequence < 20000;) {
         sequence = consume(queue);
         if (sequence != 0) continue;
-        while (stats_of(pool).waiting + stats_of(pool).running > 0) sleep_us(1000); /* so that worker 0 is idle at each read */
+        while (stats_of(pool).waiting + stats_of(pool).running > 0) sleep_us(1000); /* so that all workers are idle at each read */
         next_ready();
     }
+    CHECK(stats_of(pool).timeouts > 0);
     CHECK_AT_MOST(stats_of(pool).timeouts, 2);
     stop();
 }
@@ -287,6 +289,32 @@ static void a_slow_cancel_hook_does_not_hold_up_completed_pages(void) {
     stop();
 }
 
+static void block_wake_up(void *ctx) {
+    (void)ctx;
+    for (SET(is_in_wake_up, true); GET(is_in_wake_up);) sleep_us(1000);
+}
+
+/* The cancel hook keeps the timer thread busy, so the healthy worker has to wake the loop for its second batch of pages. */
+static void a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group(void) {
+    callbacks.cancel = cancel;
+    start(2, 20);
+    callbacks.cancel = NULL;
+    const qc_queue_id hung = start_read("hangs", 1);
+    while (!GET(is_in_cancel)) sleep_us(1000);
+    OK(qc_group_remove_queue(loop->group, hung));
+    start_read("", 1);
+    CHECK_EQUAL(consume(wait_until_ready()), 1);
+    start_read("", 1);
+    wait_for_pages();
+    OK(qc_group_on_signal(loop->group, block_wake_up, NULL));
+    CHECK_EQUAL(next_ready(), 0);
+    while (!GET(is_in_wake_up)) sleep_us(1000);
+    SET(is_released, true);
+    wait_for_pages();
+    SET(is_in_wake_up, false);
+    stop();
+}
+
 static int fetch_with_count(void *ctx, uint64_t first, uint64_t last, size_t max, uint64_t bytes, qc_message *out, size_t *count) {
     *count = fetch_in_pool(ctx, first, last, max, bytes, out, count);
     return 0;
@@ -332,6 +360,7 @@ int main(void) {
     a_query_that_destroys_its_pool_does_not_deadlock();
     a_fast_store_does_not_keep_the_loop_from_its_sockets();
     a_slow_cancel_hook_does_not_hold_up_completed_pages();
+    a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group();
     a_fetch_that_answers_in_its_count_does_not_fail();
     a_queue_that_is_always_ready_does_not_hold_up_other_pages(false);
     a_queue_that_is_always_ready_does_not_hold_up_other_pages(true);

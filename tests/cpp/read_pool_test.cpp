@@ -32,6 +32,12 @@ struct Gate {
 
 void fail(Page& /*page*/, std::size_t /*worker*/) { throw DiskError(); }
 
+// Fails as it would after a statement timeout.
+void fail_slowly(Page& page, std::size_t worker) {
+    std::this_thread::sleep_for(100ms);
+    fail(page, worker);
+}
+
 void bad_arguments_are_rejected() {
     CHECK_EQUAL(status_of([] { const ReadPool pool(0, 1s); }), QC_ERR_INVALID);
     CHECK_EQUAL(status_of([] { const ReadPool pool(1, 0s); }), QC_ERR_INVALID);
@@ -188,11 +194,28 @@ void a_pool_whose_connections_have_all_failed_tries_each_of_them() {
     CHECK_AT_MOST(hangs, 2);
 }
 
-void a_worker_that_has_failed_is_used_while_the_other_is_blocked(bool is_in_callback) {
+// Only a connection that fails slowly is expensive enough to be left idle.
+void a_connection_stays_in_use_unless_it_hangs(bool hangs) {
+    std::atomic<std::size_t> bad_worker{SIZE_MAX};
+    std::atomic<int> queries{0}, uses{0};
+    const ReadPool pool(2, never);
+    PoolHost host;
+    const auto query = [&](Page& page, std::size_t worker) {
+        if (++queries == 1) bad_worker = worker;
+        if (worker != bad_worker) return fill(page);
+        uses += 1;
+        (hangs ? fail_slowly : fail)(page, worker);
+    };
+    const auto queue = host.add(pool, query, 2'000);
+    host.run_until([&] { return queue->delivered == 2'000 || uses > 2; });
+    CHECK_EQUAL(uses > 2, !hangs);
+}
+
+void a_worker_that_has_hung_is_used_while_the_other_is_blocked(bool is_in_callback) {
     Gate gate, armed;
     ReadPool pool(2, never);
     PoolHost host, other;
-    const auto queue = host.add(pool, fail);
+    const auto queue = host.add(pool, fail_slowly);
     queue->query = fill;
     host.run_until([&] { return queue->delivered == 100; });
     other.group.on_signal([&] { gate.block(); });
@@ -279,8 +302,10 @@ int main() {
     a_hanging_connection_does_not_slow_a_backlog(2, 1'000);
     a_hanging_connection_does_not_slow_a_backlog(4, 10);
     a_pool_whose_connections_have_all_failed_tries_each_of_them();
-    a_worker_that_has_failed_is_used_while_the_other_is_blocked(false);
-    a_worker_that_has_failed_is_used_while_the_other_is_blocked(true);
+    a_connection_stays_in_use_unless_it_hangs(false);
+    a_connection_stays_in_use_unless_it_hangs(true);
+    a_worker_that_has_hung_is_used_while_the_other_is_blocked(false);
+    a_worker_that_has_hung_is_used_while_the_other_is_blocked(true);
     removed_queues_cause_no_query();
     shutdown_loses_no_message();
     a_query_may_stop_its_pool();

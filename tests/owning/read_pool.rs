@@ -50,6 +50,12 @@ fn hang(_: &mut Page, connection: &Flag, _: &Lives) -> Result<(), DiskError> {
     Ok(connection.wait())
 }
 
+/// Fails as it would after a statement timeout.
+fn fail_slowly(_: &mut Page, _: &Flag, _: &Lives) -> Result<(), DiskError> {
+    sleep(Duration::from_millis(100));
+    Err(DiskError)
+}
+
 fn blocked_until(gate: &Flag) -> impl Query + use<> {
     let gate = gate.clone();
     move |page: &mut Page, connection: &Flag, lives: &Lives| {
@@ -233,10 +239,10 @@ fn a_hanging_connection_does_not_slow_later_reads() {
 }
 
 #[test]
-fn a_worker_that_has_failed_is_used_while_the_other_is_blocked() {
+fn a_worker_that_has_hung_is_used_while_the_other_is_blocked() {
     for is_in_callback in [false, true] {
         let (pool, mut broker, mut other) = (pool(2, NEVER), Broker::new(), Broker::new());
-        let queue = broker.add(&pool, once(|_, _, _| Err(DiskError)));
+        let queue = broker.add(&pool, once(fail_slowly));
         broker.drain(queue);
         let (is_blocked, gate) = (Flag::default(), Flag::default());
         let block = {

@@ -8,7 +8,7 @@ use super::read::{Answer, Read, Reply};
 use super::schedule::{ReaderId, Request};
 use super::workers::Workers;
 use crate::error::Error;
-use crate::sync::{AtomicBool, Ordering::SeqCst, TICK};
+use crate::sync::{AtomicBool, Ordering::SeqCst, TICK, now};
 use loom::sync::mpsc::{Sender, channel};
 use loom::thread;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ fn a_read_that_races_with_stop_gets_one_reply() {
 }
 
 #[test]
-fn a_read_that_a_failed_worker_refuses_reaches_the_other_one() {
+fn a_read_that_a_worker_refuses_after_a_hang_reaches_the_other_one() {
     let mut model = loom::model::Builder::new();
     model.preemption_bound.get_or_insert(2);
     model.check(|| {
@@ -91,6 +91,9 @@ fn a_read_that_a_failed_worker_refuses_reaches_the_other_one() {
         for has_succeeded in [false, true, true] {
             let (reply, replies) = channel();
             let query = Box::new(move |has_failed: &mut bool| {
+                if !has_succeeded {
+                    (0..100).for_each(|_| _ = now()); // advances the clock, so that the failure counts as a hang
+                }
                 let is_reused = std::mem::replace(has_failed, !has_succeeded);
                 Answer { has_succeeded: has_succeeded && !is_reused, rows: Box::new(()) }
             });

@@ -8,9 +8,9 @@
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-//! 5. A read goes to the idle worker with the fewest strikes, which are its failed queries since its last success. A bad
-//!    connection is therefore used only while the better ones are busy, and one success clears its strikes. Among equals, a
-//!    worker that has just failed goes last, so that a pool whose connections have all failed tries each of them.
+//! 5. A worker whose query has hung leaves the reads to idle workers with fewer strikes, until it succeeds again. Strikes are
+//!    a worker's consecutive failures of any kind, up to two. When it returns from a query, it also lets those with as many
+//!    strikes go first, so that a pool whose connections have all failed tries each of them.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -20,6 +20,8 @@ use std::time::Duration;
 
 const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_WORKER_BACKOFF: Duration = Duration::from_millis(100);
+/// A query has hung if it times out, or fails after this long, as with a statement timeout. Quicker failures cost little.
+const SHORTEST_HANG: Duration = Duration::from_millis(100);
 /// Two strikes tell a bad connection from one that had a transient error. With many more, a connection that hangs would
 /// look best after an outage, because it fails more slowly than the others.
 pub const MAX_STRIKES: usize = 2;
@@ -70,6 +72,7 @@ struct QueueState {
 #[derive(Clone, Copy)]
 struct Job {
     request: Request,
+    started: Instant,
     is_retry: bool,
     is_overdue: bool,
 }
@@ -81,6 +84,8 @@ struct Worker {
     failures: u64,
     /// Unlike `failures`, these include retries, or a broken worker could attract them all.
     strikes: usize,
+    /// Whether one of its queries has hung since its last success.
+    has_hung: bool,
     /// The end of its `CALLBACK_GRACE`, from `step_away` until it asks for a read again.
     expected_by: Option<Instant>,
 }
@@ -129,7 +134,7 @@ impl<R> Schedule<R> {
 
     /// Assigns the next read to an idle worker, if any may start now.
     pub fn start(&mut self, worker: usize, now: Instant) -> Option<R> {
-        let leaves_reads = self.has_better_worker(&self.workers[worker], now);
+        let leaves_reads = self.has_better_worker(worker, now);
         self.workers[worker].expected_by = None;
         if leaves_reads {
             return None;
@@ -139,14 +144,15 @@ impl<R> Schedule<R> {
         let (place, request) = candidates.min_by_key(|(place, _)| place.turn)?;
         let queue = self.queues.get_mut(&request.reader)?;
         queue.places.retain(|other| *other != place);
-        self.workers[worker].job = Some(Job { request, is_retry: place.is_retry, is_overdue: false });
+        self.workers[worker].job =
+            Some(Job { request, started: now, is_retry: place.is_retry, is_overdue: false });
         self.waiting.remove(&place).map(|(_, read)| read)
     }
 
     /// When an idle worker has to ask again, because the backoff of a queue or the grace of a better worker ends.
     pub fn next_start_after(&self, worker: usize, now: Instant) -> Option<Instant> {
         let backoff = self.waiting.range(Place { is_retry: true, turn: (now, u64::MAX) }..).next();
-        let better = self.workers.iter().filter(|other| other.strikes < self.strikes(worker));
+        let better = self.workers.iter().filter(|other| other.strikes < self.handicap(worker));
         let graces = better.filter_map(|other| other.expected_by).filter(|end| *end > now);
         graces.chain(backoff.map(|(place, _)| place.turn.0)).min()
     }
@@ -156,19 +162,21 @@ impl<R> Schedule<R> {
         self.workers[worker].expected_by = Some(now + CALLBACK_GRACE);
     }
 
-    pub fn strikes(&self, worker: usize) -> usize {
-        self.workers[worker].strikes
+    /// The strikes that rule 5 holds against a worker. With none, it takes any read that may start.
+    pub fn handicap(&self, worker: usize) -> usize {
+        if self.workers[worker].has_hung { self.workers[worker].strikes } else { 0 }
     }
 
     /// Records that a worker's query has passed its deadline.
     pub fn time_out(&mut self, worker: usize) {
-        self.record(worker, Outcome::TimedOut);
+        self.record(worker, Outcome::TimedOut, true);
     }
 
     /// Records that a worker's query has returned, and returns how long the worker pauses.
     pub fn finish(&mut self, worker: usize, has_succeeded: bool, now: Instant) -> Duration {
         self.step_away(worker, now);
-        self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed });
+        let is_slow = self.workers[worker].job.is_some_and(|job| now >= job.started + SHORTEST_HANG);
+        self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed }, is_slow);
         let can_take_over =
             |other: &Worker| other.failures == 0 && other.job.is_none_or(|job| !job.is_overdue);
         match self.workers[worker].job.take() {
@@ -226,18 +234,20 @@ impl<R> Schedule<R> {
     }
 
     /// Rule 5.
-    fn has_better_worker(&self, worker: &Worker, now: Instant) -> bool {
+    fn has_better_worker(&self, worker: usize, now: Instant) -> bool {
         let is_idle = |other: &Worker| other.job.is_none() && other.expected_by.is_none_or(|end| now < end);
         let rank = |worker: &Worker| (worker.strikes, worker.expected_by.is_some());
-        worker.strikes > 0 && self.workers.iter().any(|other| is_idle(other) && rank(other) < rank(worker))
+        let worker = &self.workers[worker];
+        worker.has_hung && self.workers.iter().any(|other| is_idle(other) && rank(other) < rank(worker))
     }
 
     /// Only a job's first outcome counts, so the result of an overdue query changes nothing.
-    fn record(&mut self, worker: usize, outcome: Outcome) {
+    fn record(&mut self, worker: usize, outcome: Outcome, is_slow: bool) {
         let worker = &mut self.workers[worker];
         let Some(job) = worker.job.as_mut().filter(|job| !job.is_overdue) else { return };
         job.is_overdue = outcome == Outcome::TimedOut;
         worker.strikes = if outcome == Outcome::Succeeded { 0 } else { MAX_STRIKES.min(worker.strikes + 1) };
+        worker.has_hung = outcome != Outcome::Succeeded && (worker.has_hung || is_slow);
         if let Some(queue) = self.queues.get_mut(&job.request.reader) {
             queue.failures = if outcome == Outcome::Succeeded { 0 } else { queue.failures + 1 };
         }

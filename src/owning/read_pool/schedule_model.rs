@@ -27,6 +27,8 @@ struct Query {
     worker: usize,
     follows: Outcome,
     is_overdue: bool,
+    started: u64,
+    is_slow: bool,
 }
 
 #[derive(Default)]
@@ -77,28 +79,33 @@ impl Model {
         self.since_success(|query| query.worker == worker).take(2).count()
     }
 
+    fn has_hung(&self, worker: usize) -> bool {
+        self.since_success(|query| query.worker == worker).any(|query| query.is_overdue || query.is_slow)
+    }
+
     fn start(&mut self, worker: usize, now: u64) -> Option<u64> {
         let away_for = |worker| self.away.iter().find(|away| away.0 == worker).map(|away| now - away.1);
-        let has_just_failed = self.strikes(worker) > 0 && away_for(worker).is_some();
         let mut idle = (0..self.workers).filter(|other| self.count(|query| query.worker == *other) == 0);
         let leaves_reads = idle.any(|other| match self.strikes(other).cmp(&self.strikes(worker)) {
             Less => away_for(other).unwrap_or(0) < 100,
-            Equal => has_just_failed && away_for(other).is_none(),
+            Equal => away_for(worker).is_some() && away_for(other).is_none(),
             Greater => false,
         });
         self.away.retain(|away| away.0 != worker);
-        if leaves_reads {
+        if leaves_reads && self.has_hung(worker) {
             return None;
         }
         self.waiting.sort_by_key(|read| read.due);
         let next = self.waiting.iter().position(|read| read.due <= now && self.allows(read.queue))?;
         let read = self.waiting.remove(next);
-        self.running.push(Query { read, worker, follows: self.last_outcome(read.queue), is_overdue: false });
+        let follows = self.last_outcome(read.queue);
+        self.running.push(Query { read, worker, follows, is_overdue: false, started: now, is_slow: false });
         Some(read.number)
     }
 
     fn finish(&mut self, index: usize, has_succeeded: bool, now: u64) -> Duration {
-        let query = self.running.remove(index);
+        let mut query = self.running.remove(index);
+        query.is_slow = now - query.started >= 100;
         self.away.push((query.worker, now));
         if !query.is_overdue {
             self.log.push((query, if has_succeeded { Success } else { Failure }));
@@ -162,7 +169,8 @@ fn run(seed: u64) {
             }
             Some(_) => {}
         }
-        let better = model.away.iter().filter(|away| model.strikes(away.0) < model.strikes(worker));
+        let is_better = |other| model.has_hung(worker) && model.strikes(other) < model.strikes(worker);
+        let better = model.away.iter().filter(|away| is_better(away.0));
         let times = model.waiting.iter().map(|read| read.due).chain(better.map(|away| away.1 + 100));
         let next_start = times.filter(|time| *time > now).min();
         assert_eq!(schedule.next_start_after(worker, at(now)), next_start.map(at), "seed {seed}");
