@@ -8,9 +8,9 @@
 // 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-// 5. A worker whose query has hung leaves the reads to idle workers with fewer strikes, until it succeeds again. Strikes are
-//    a worker's consecutive failures of any kind, up to two. When it returns from a query, it also lets those with as many
-//    strikes go first, so that a pool whose connections have all failed tries each of them.
+// 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. Among equals, one that
+//    has just failed goes last, so that a pool whose connections have all failed tries each of them. Any success clears the
+//    strikes of all workers. But one whose query has hung has to succeed itself, unless the whole store has stalled.
 
 #ifndef QUEUECORE_READ_POOL_SCHEDULE_HPP
 #define QUEUECORE_READ_POOL_SCHEDULE_HPP
@@ -106,7 +106,7 @@ class Schedule {
         const auto retry = waiting_.upper_bound({true, {now, UINT64_MAX}});
         if (retry != waiting_.end()) next = retry->first.turn.first;
         for (const Worker& other : workers_) {
-            if (other.strikes < handicap(index) && other.expected_by > now && (!next || other.expected_by < next)) next = other.expected_by;
+            if (other.strikes < strikes(index) && other.expected_by > now && (!next || other.expected_by < next)) next = other.expected_by;
         }
         return next;
     }
@@ -124,8 +124,9 @@ class Schedule {
         Worker& worker = workers_[index];
         if (!worker.is_overdue) record(worker, has_succeeded ? Outcome::succeeded : Outcome::failed, now - worker.started >= shortest_hang);
         worker.job = {};
-        worker.expected_by = now + callback_grace;
-        return !std::exchange(worker.is_overdue, false);
+        const bool is_in_time = !std::exchange(worker.is_overdue, false);
+        worker.expected_by = pause(index).count() == 0 ? now + callback_grace : now;
+        return is_in_time;
     }
 
     // How long a worker pauses after its query has returned.
@@ -136,9 +137,19 @@ class Schedule {
         return backoff(worker.failures, Milliseconds(100));
     }
 
-    // The strikes that rule 5 holds against a worker. With none, it takes any read that may start.
-    std::size_t handicap(std::size_t index) const noexcept { return workers_[index].has_hung ? workers_[index].strikes : 0; }
+    // Clears strikes after a success, and returns whether there were any. As many hangs in a row as there are workers
+    // suggest that the store has stalled, and say nothing about the connections.
+    bool forgive() noexcept {
+        const bool has_stalled = std::exchange(hangs_, 0) >= workers_.size();
+        std::size_t cleared = 0;
+        for (Worker& worker : workers_) {
+            if (has_stalled) worker.has_hung = false;
+            if (!worker.has_hung) cleared += std::exchange(worker.strikes, 0);
+        }
+        return cleared > 0;
+    }
 
+    std::size_t strikes(std::size_t index) const noexcept { return workers_[index].strikes; }
     bool is_running(std::size_t index) const noexcept { return workers_[index].job.read != nullptr; }
     bool is_overdue(std::size_t index) const noexcept { return workers_[index].is_overdue; }
     std::size_t waiting() const noexcept { return waiting_.size(); }
@@ -158,8 +169,8 @@ class Schedule {
         bool is_overdue = false;
         std::uint64_t failures = 0;                     // at healthy queues, since its last success
         std::size_t strikes = 0;                        // these include retries, or a broken worker could attract them all
-        bool has_hung = false;                          // since its last success
-        std::optional<Clock::time_point> expected_by{}; // the end of its callback_grace, until it asks for a read again
+        bool has_hung = false;                          // one of its strikes is for a query that has hung
+        std::optional<Clock::time_point> expected_by{}; // set while it runs callbacks or pauses; it counts as idle up to then
     };
 
     template <typename Predicate>
@@ -199,7 +210,7 @@ class Schedule {
         const auto is_better = [&](const Worker& other) {
             return !other.job.read && (!other.expected_by || now < other.expected_by) && rank(other) < rank(worker);
         };
-        return worker.has_hung && std::any_of(workers_.begin(), workers_.end(), is_better);
+        return worker.strikes > 0 && std::any_of(workers_.begin(), workers_.end(), is_better);
     }
 
     Job take(Line::iterator waiting) noexcept {
@@ -217,6 +228,7 @@ class Schedule {
             return;
         }
         queue.failures += 1;
+        if (is_slow) hangs_ += 1;
         if (!worker.is_retry) worker.failures += 1;
         (outcome == Outcome::timed_out ? timeouts_ : failures_) += 1;
     }
@@ -224,6 +236,7 @@ class Schedule {
     Line waiting_{};
     std::vector<Worker> workers_;
     std::uint64_t added_ = 0, timeouts_ = 0, failures_ = 0;
+    std::size_t hangs_ = 0; // since any query has succeeded
 };
 
 } // namespace pool_detail

@@ -7,8 +7,9 @@
 // 2. Exactly one thread completes a read: its worker, the timer, or the thread that takes it out of the line. The
 //    schedule decides which, under the mutex.
 // 3. A worker starts no query while the cancel hook runs for it, so the hook cannot hit another queue's query.
-// 4. Every change that could let a read start wakes one idle worker of each handicap, because the schedule may refuse
-//    some of them. A worker that starts a read does the same.
+// 4. Every change that could let a read start wakes one idle worker for each number of strikes, because the schedule may
+//    refuse the others. A worker that starts a read does the same. If the strikes of idle workers are cleared, those
+//    workers are woken, so that they wait on the right condition variable.
 
 #ifndef QUEUECORE_READ_POOL_WORKERS_HPP
 #define QUEUECORE_READ_POOL_WORKERS_HPP
@@ -48,7 +49,7 @@ class Workers {
         if (!std::exchange(is_stopping_, true)) {
             for (Alarm& alarm : alarms_) alarm.next_cancel = Clock::now();
         }
-        for (Condition& idle : has_work_) idle.notify_all();
+        wake_all_workers();
         has_changed_.notify_all();
         while (auto read = schedule_.take_waiting()) fail(lock, std::move(read), QC_ERR_STOPPED, stopped_message);
     }
@@ -68,9 +69,9 @@ class Workers {
                 while (cancelling_ == worker) has_changed_.wait(lock);
                 back_off(lock, schedule_.pause(worker));
             } else if (const auto next = schedule_.next_start_after(worker, now)) {
-                has_work_[schedule_.handicap(worker)].wait_until(lock, *next);
+                has_work_[schedule_.strikes(worker)].wait_until(lock, *next);
             } else {
-                has_work_[schedule_.handicap(worker)].wait(lock);
+                has_work_[schedule_.strikes(worker)].wait(lock);
             }
         }
     }
@@ -112,12 +113,17 @@ class Workers {
         for (Condition& idle : has_work_) idle.notify_one();
     }
 
+    void wake_all_workers() noexcept {
+        for (Condition& idle : has_work_) idle.notify_all();
+    }
+
     void run_query(Lock& lock, std::size_t worker, std::shared_ptr<Read> read) noexcept {
         wake_worker();
         lock.unlock();
         const bool has_succeeded = read->run(worker);
         lock.lock();
         const bool is_in_time = schedule_.finish(worker, has_succeeded, Clock::now());
+        if (has_succeeded && is_in_time && schedule_.forgive()) wake_all_workers();
         const bool was_stopped = is_stopping_;
         wake_worker();
         if (was_stopped) has_changed_.notify_all();
@@ -164,7 +170,7 @@ class Workers {
     const Milliseconds timeout_;
     std::function<void(std::size_t)> cancel_; // only the timer uses it
     std::mutex mutex_{};
-    std::array<Condition, max_strikes + 1> has_work_{}; // for idle workers, by their handicap
+    std::array<Condition, max_strikes + 1> has_work_{}; // for idle workers, by their strikes
     Condition has_changed_{};                           // for the timer, and for workers that pause
     Schedule schedule_;
     std::vector<Alarm> alarms_; // by worker; valid while it runs a query

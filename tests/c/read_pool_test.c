@@ -38,7 +38,10 @@ static int query(void *ctx, const qc_read *read, qc_page *page) {
     if (ADD(queries, 1) == 1) SET(first_worker, read->worker);
     while (hangs && !GET(is_released)) sleep_us(1000);
     if (hangs) return 0; /* an interrupted query may well report no rows and no error */
-    if (has_key(read, "hangs on the first worker") && read->worker == GET(first_worker)) sleep_us(300000);
+    if (has_key(read, "hangs on the first worker") && read->worker == GET(first_worker)) {
+        sleep_us(300000);
+        while (stats_of(pool).timeouts == 0) sleep_us(1000);
+    }
     if (has_key(read, "repeats a row")) add_row(page, (body){.sequence = read->first});
     if (has_key(read, "starts at the end")) add_row(page, (body){.sequence = read->last});
     if (has_key(read, "adds NULL")) FAILS(qc_page_add(page, NULL), 0, "NULL message");

@@ -158,8 +158,9 @@ void a_broken_connection_does_not_use_up_the_retries() {
     gate.is_open = true;
 }
 
-// The first connection that is used hangs from then on. The others fail every `error_interval`th query.
-void a_hanging_connection_does_not_slow_a_backlog(std::size_t workers, int error_interval) {
+// The first connection that is used hangs from then on. The others fail every `error_interval`th query, and all fail
+// during an initial outage.
+void a_hanging_connection_does_not_slow_a_backlog(std::size_t workers, int error_interval, int outage_queries = 0) {
     std::atomic<std::size_t> bad_worker{SIZE_MAX};
     std::atomic<int> queries{0}, hangs{0};
     std::atomic<bool> is_cancelled{false};
@@ -167,6 +168,7 @@ void a_hanging_connection_does_not_slow_a_backlog(std::size_t workers, int error
     PoolHost host;
     const auto query = [&](Page& page, std::size_t worker) {
         if (++queries == 1) bad_worker = worker;
+        if (queries <= outage_queries) fail(page, worker);
         if (worker != bad_worker) return queries % error_interval == 0 ? fail(page, worker) : fill(page);
         hangs += 1;
         wait_until([&] { return is_cancelled.exchange(false); });
@@ -209,6 +211,37 @@ void a_connection_stays_in_use_unless_it_hangs(bool hangs) {
     const auto queue = host.add(pool, query, 2'000);
     host.run_until([&] { return queue->delivered == 2'000 || uses > 2; });
     CHECK_EQUAL(uses > 2, !hangs);
+}
+
+void a_stall_of_the_whole_store_leaves_no_connection_idle() {
+    std::atomic<int> queries{0};
+    std::array<std::atomic<int>, 2> successes{};
+    const ReadPool pool(2, never);
+    PoolHost host;
+    const auto query = [&](Page& page, std::size_t worker) {
+        if (++queries <= 2) fail_slowly(page, worker);
+        successes[worker] += 1;
+        fill(page);
+    };
+    const auto queue = host.add(pool, query, 2'000);
+    host.run_until([&] { return queue->delivered == 2'000; });
+    CHECK(successes[0] > 0 && successes[1] > 0);
+}
+
+// The worker that fails quickly falls asleep behind four that have hung, and which then leave the reads to it.
+void a_worker_whose_strike_is_cleared_gets_its_wake_up() {
+    Gate gate;
+    std::atomic<int> queries{0};
+    const ReadPool pool(6, never);
+    PoolHost host;
+    const auto query = [&](Page& page, std::size_t worker) { (++queries <= 4 ? fail_slowly : queries == 5 ? fail : fill)(page, worker); };
+    const auto first = host.add(pool, query, 1);
+    host.run_until([&] { return first->delivered == 1; });
+    host.add(pool, gate.query());
+    gate.wait_for_query();
+    const auto healthy = host.add(pool, fill);
+    host.run_until([&] { return healthy->delivered == 100; });
+    gate.is_open = true;
 }
 
 void a_worker_that_has_hung_is_used_while_the_other_is_blocked(bool is_in_callback) {
@@ -301,9 +334,13 @@ int main() {
     a_hanging_connection_does_not_slow_a_backlog(4, 1'000);
     a_hanging_connection_does_not_slow_a_backlog(2, 1'000);
     a_hanging_connection_does_not_slow_a_backlog(4, 10);
+    a_hanging_connection_does_not_slow_a_backlog(2, 10);
+    a_hanging_connection_does_not_slow_a_backlog(3, 1'000, 6);
     a_pool_whose_connections_have_all_failed_tries_each_of_them();
     a_connection_stays_in_use_unless_it_hangs(false);
     a_connection_stays_in_use_unless_it_hangs(true);
+    a_stall_of_the_whole_store_leaves_no_connection_idle();
+    a_worker_whose_strike_is_cleared_gets_its_wake_up();
     a_worker_that_has_hung_is_used_while_the_other_is_blocked(false);
     a_worker_that_has_hung_is_used_while_the_other_is_blocked(true);
     removed_queues_cause_no_query();

@@ -77,30 +77,42 @@ fn a_read_that_races_with_stop_gets_one_reply() {
     race(Duration::MAX, true);
 }
 
+/// One worker hangs, a second fails quickly, and the third succeeds, which clears the second's strike. Two reads then have to
+/// run at the same time on the last two workers, although the first may be woken for them.
 #[test]
-fn a_read_that_a_worker_refuses_after_a_hang_reaches_the_other_one() {
+fn reads_that_a_worker_refuses_after_a_hang_reach_the_others() {
     let mut model = loom::model::Builder::new();
-    model.preemption_bound.get_or_insert(2);
+    model.preemption_bound.get_or_insert(1);
     model.check(|| {
-        TICK.set(Duration::from_millis(1));
-        let workers = Arc::new(Workers::new(2, Duration::MAX));
-        let threads = [0, 1].map(|worker| {
+        TICK.set(Duration::from_micros(1));
+        let workers = Arc::new(Workers::new(3, Duration::MAX));
+        let threads = [0, 1, 2].map(|worker| {
             let workers = workers.clone();
             thread::spawn(move || workers.run_worker(worker, &mut false))
         });
-        for has_succeeded in [false, true, true] {
+        let submit = |queue, run: Box<dyn FnOnce(&mut bool) -> bool + Send>| {
             let (reply, replies) = channel();
-            let query = Box::new(move |has_failed: &mut bool| {
-                if !has_succeeded {
-                    (0..100).for_each(|_| _ = now()); // advances the clock, so that the failure counts as a hang
-                }
-                let is_reused = std::mem::replace(has_failed, !has_succeeded);
-                Answer { has_succeeded: has_succeeded && !is_reused, rows: Box::new(()) }
+            let query = Box::new(move |has_hung: &mut bool| {
+                assert!(!*has_hung, "the worker that had hung took another read");
+                Answer { has_succeeded: run(has_hung), rows: Box::new(()) }
             });
-            workers.submit(Request { reader: ReaderId(1), queue: 1 }, Read { query, reply: Box::new(reply) });
-            assert_eq!(replies.recv().expect("a reply"), Ok(()));
-        }
-        assert_eq!(workers.stats().failures, 1, "the worker that had failed took another read");
+            workers
+                .submit(Request { reader: ReaderId(queue), queue }, Read { query, reply: Box::new(reply) });
+            replies
+        };
+        let hang = |has_hung: &mut bool| {
+            let tick = TICK.replace(Duration::from_secs(1));
+            now();
+            TICK.set(tick);
+            std::mem::replace(has_hung, true)
+        };
+        _ = submit(1, Box::new(hang)).recv();
+        _ = submit(2, Box::new(|_| false)).recv();
+        _ = submit(3, Box::new(|_| true)).recv();
+        let (open, gate) = channel();
+        let blocked = submit(4, Box::new(move |_| gate.recv().is_ok()));
+        _ = submit(5, Box::new(move |_| open.send(()).is_ok())).recv();
+        _ = blocked.recv();
         workers.stop();
         threads.into_iter().for_each(|thread| thread.join().expect("no panic"));
     });

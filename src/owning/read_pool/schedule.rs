@@ -8,9 +8,9 @@
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-//! 5. A worker whose query has hung leaves the reads to idle workers with fewer strikes, until it succeeds again. Strikes are
-//!    a worker's consecutive failures of any kind, up to two. When it returns from a query, it also lets those with as many
-//!    strikes go first, so that a pool whose connections have all failed tries each of them.
+//! 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. Among equals, one that
+//!    has just failed goes last, so that a pool whose connections have all failed tries each of them. Any success clears the
+//!    strikes of all workers. But one whose query has hung has to succeed itself, unless the whole store has stalled.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -84,9 +84,9 @@ struct Worker {
     failures: u64,
     /// Unlike `failures`, these include retries, or a broken worker could attract them all.
     strikes: usize,
-    /// Whether one of its queries has hung since its last success.
+    /// Whether one of its strikes is for a query that has hung.
     has_hung: bool,
-    /// The end of its `CALLBACK_GRACE`, from `step_away` until it asks for a read again.
+    /// Set while it runs callbacks or pauses, until it asks for a read again. It counts as idle up to this time.
     expected_by: Option<Instant>,
 }
 
@@ -95,6 +95,8 @@ pub struct Schedule<R> {
     queues: BTreeMap<ReaderId, QueueState>,
     workers: Vec<Worker>,
     added: u64,
+    /// The queries that have hung since any has succeeded.
+    hangs: usize,
     timeouts: u64,
     failures: u64,
 }
@@ -106,6 +108,7 @@ impl<R> Schedule<R> {
             queues: BTreeMap::new(),
             workers: vec![Worker::default(); workers],
             added: 0,
+            hangs: 0,
             timeouts: 0,
             failures: 0,
         }
@@ -152,7 +155,7 @@ impl<R> Schedule<R> {
     /// When an idle worker has to ask again, because the backoff of a queue or the grace of a better worker ends.
     pub fn next_start_after(&self, worker: usize, now: Instant) -> Option<Instant> {
         let backoff = self.waiting.range(Place { is_retry: true, turn: (now, u64::MAX) }..).next();
-        let better = self.workers.iter().filter(|other| other.strikes < self.handicap(worker));
+        let better = self.workers.iter().filter(|other| other.strikes < self.strikes(worker));
         let graces = better.filter_map(|other| other.expected_by).filter(|end| *end > now);
         graces.chain(backoff.map(|(place, _)| place.turn.0)).min()
     }
@@ -162,9 +165,20 @@ impl<R> Schedule<R> {
         self.workers[worker].expected_by = Some(now + CALLBACK_GRACE);
     }
 
-    /// The strikes that rule 5 holds against a worker. With none, it takes any read that may start.
-    pub fn handicap(&self, worker: usize) -> usize {
-        if self.workers[worker].has_hung { self.workers[worker].strikes } else { 0 }
+    /// Clears strikes after a success, and returns whether there were any. As many hangs in a row as there are workers
+    /// suggest that the store has stalled, and say nothing about the connections.
+    pub fn forgive(&mut self) -> bool {
+        let has_stalled = take(&mut self.hangs) >= self.workers.len();
+        let mut cleared = 0;
+        for worker in self.workers.iter_mut().filter(|worker| has_stalled || !worker.has_hung) {
+            worker.has_hung = false;
+            cleared += take(&mut worker.strikes);
+        }
+        cleared > 0
+    }
+
+    pub fn strikes(&self, worker: usize) -> usize {
+        self.workers[worker].strikes
     }
 
     /// Records that a worker's query has passed its deadline.
@@ -174,17 +188,18 @@ impl<R> Schedule<R> {
 
     /// Records that a worker's query has returned, and returns how long the worker pauses.
     pub fn finish(&mut self, worker: usize, has_succeeded: bool, now: Instant) -> Duration {
-        self.step_away(worker, now);
         let is_slow = self.workers[worker].job.is_some_and(|job| now >= job.started + SHORTEST_HANG);
         self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed }, is_slow);
         let can_take_over =
             |other: &Worker| other.failures == 0 && other.job.is_none_or(|job| !job.is_overdue);
-        match self.workers[worker].job.take() {
+        let pause = match self.workers[worker].job.take() {
             Some(job) if !job.is_retry || self.workers.iter().any(can_take_over) => {
                 backoff(self.workers[worker].failures, MAX_WORKER_BACKOFF)
             }
             _ => Duration::ZERO,
-        }
+        };
+        self.workers[worker].expected_by = Some(if pause.is_zero() { now + CALLBACK_GRACE } else { now });
+        pause
     }
 
     pub fn has_waiting(&self) -> bool {
@@ -238,7 +253,7 @@ impl<R> Schedule<R> {
         let is_idle = |other: &Worker| other.job.is_none() && other.expected_by.is_none_or(|end| now < end);
         let rank = |worker: &Worker| (worker.strikes, worker.expected_by.is_some());
         let worker = &self.workers[worker];
-        worker.has_hung && self.workers.iter().any(|other| is_idle(other) && rank(other) < rank(worker))
+        worker.strikes > 0 && self.workers.iter().any(|other| is_idle(other) && rank(other) < rank(worker))
     }
 
     /// Only a job's first outcome counts, so the result of an overdue query changes nothing.
@@ -248,6 +263,7 @@ impl<R> Schedule<R> {
         job.is_overdue = outcome == Outcome::TimedOut;
         worker.strikes = if outcome == Outcome::Succeeded { 0 } else { MAX_STRIKES.min(worker.strikes + 1) };
         worker.has_hung = outcome != Outcome::Succeeded && (worker.has_hung || is_slow);
+        self.hangs += usize::from(outcome != Outcome::Succeeded && is_slow);
         if let Some(queue) = self.queues.get_mut(&job.request.reader) {
             queue.failures = if outcome == Outcome::Succeeded { 0 } else { queue.failures + 1 };
         }

@@ -37,7 +37,7 @@ struct Model {
     waiting: Vec<Read>,
     running: Vec<Query>,
     log: Vec<(Query, Outcome)>,
-    /// The workers that have not asked for a read since their last query, and when that returned.
+    /// The workers that have not asked for a read since their last query, and until when they count as idle.
     away: Vec<(usize, u64)>,
 }
 
@@ -76,23 +76,30 @@ impl Model {
     }
 
     fn strikes(&self, worker: usize) -> usize {
-        self.since_success(|query| query.worker == worker).take(2).count()
-    }
-
-    fn has_hung(&self, worker: usize) -> bool {
-        self.since_success(|query| query.worker == worker).any(|query| query.is_overdue || query.is_slow)
+        let (mut strikes, mut has_hung, mut all_hangs) = (0, false, 0);
+        for (query, outcome) in &self.log {
+            let hangs = *outcome != Success && (query.is_overdue || query.is_slow);
+            if *outcome == Success && (query.worker == worker || !has_hung || all_hangs >= self.workers) {
+                (strikes, has_hung) = (0, false);
+            } else if *outcome != Success && query.worker == worker {
+                (strikes, has_hung) = (strikes + 1, has_hung || hangs);
+            }
+            all_hangs = if *outcome == Success { 0 } else { all_hangs + usize::from(hangs) };
+        }
+        strikes.min(2)
     }
 
     fn start(&mut self, worker: usize, now: u64) -> Option<u64> {
-        let away_for = |worker| self.away.iter().find(|away| away.0 == worker).map(|away| now - away.1);
+        let idle_until = |worker| self.away.iter().find(|away| away.0 == worker).map(|away| away.1);
+        let has_just_failed = self.strikes(worker) > 0 && idle_until(worker).is_some();
         let mut idle = (0..self.workers).filter(|other| self.count(|query| query.worker == *other) == 0);
         let leaves_reads = idle.any(|other| match self.strikes(other).cmp(&self.strikes(worker)) {
-            Less => away_for(other).unwrap_or(0) < 100,
-            Equal => away_for(worker).is_some() && away_for(other).is_none(),
+            Less => idle_until(other).is_none_or(|end| now < end),
+            Equal => has_just_failed && idle_until(other).is_none(),
             Greater => false,
         });
         self.away.retain(|away| away.0 != worker);
-        if leaves_reads && self.has_hung(worker) {
+        if leaves_reads {
             return None;
         }
         self.waiting.sort_by_key(|read| read.due);
@@ -106,7 +113,6 @@ impl Model {
     fn finish(&mut self, index: usize, has_succeeded: bool, now: u64) -> Duration {
         let mut query = self.running.remove(index);
         query.is_slow = now - query.started >= 100;
-        self.away.push((query.worker, now));
         if !query.is_overdue {
             self.log.push((query, if has_succeeded { Success } else { Failure }));
         }
@@ -119,7 +125,9 @@ impl Model {
             failures(worker) == 0 && self.count(|other| other.worker == worker && other.is_overdue) == 0
         };
         let pauses = query.follows == Success || (0..self.workers).any(is_healthy);
-        Duration::from_millis(if pauses { delay(failures(query.worker)).min(100) } else { 0 })
+        let pause = if pauses { delay(failures(query.worker)).min(100) } else { 0 };
+        self.away.push((query.worker, if pause == 0 { now + 100 } else { now }));
+        Duration::from_millis(pause)
     }
 
     fn stats(&self) -> Stats {
@@ -155,12 +163,16 @@ fn run(seed: u64) {
         match model.running.iter().position(|query| query.worker == worker) {
             None => assert_eq!(schedule.start(worker, at(now)), model.start(worker, now), "seed {seed}"),
             Some(index) if random.one_in(2) => {
-                let has_succeeded = random.one_in(success_odds);
+                let (has_succeeded, is_in_time) =
+                    (random.one_in(success_odds), !model.running[index].is_overdue);
                 assert_eq!(
                     schedule.finish(worker, has_succeeded, at(now)),
                     model.finish(index, has_succeeded, now),
                     "seed {seed}"
                 );
+                if has_succeeded && is_in_time {
+                    schedule.forgive();
+                }
             }
             Some(index) if !model.running[index].is_overdue => {
                 model.running[index].is_overdue = true;
@@ -169,9 +181,8 @@ fn run(seed: u64) {
             }
             Some(_) => {}
         }
-        let is_better = |other| model.has_hung(worker) && model.strikes(other) < model.strikes(worker);
-        let better = model.away.iter().filter(|away| is_better(away.0));
-        let times = model.waiting.iter().map(|read| read.due).chain(better.map(|away| away.1 + 100));
+        let better = model.away.iter().filter(|away| model.strikes(away.0) < model.strikes(worker));
+        let times = model.waiting.iter().map(|read| read.due).chain(better.map(|away| away.1));
         let next_start = times.filter(|time| *time > now).min();
         assert_eq!(schedule.next_start_after(worker, at(now)), next_start.map(at), "seed {seed}");
         assert_eq!(schedule.stats(), model.stats(), "seed {seed}");
