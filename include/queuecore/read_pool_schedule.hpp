@@ -8,9 +8,9 @@
 // 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-// 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. Among equals, one that
-//    has just failed goes last, so that a pool whose connections have all failed tries each of them. Any success clears the
-//    strikes of all workers. But one whose query has hung has to succeed itself, unless the whole store has stalled.
+// 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. A worker that returns
+//    from a failure lets its equals go first, so that they take turns when all connections have failed. A success clears the
+//    strikes of its worker and of those that have not hung, or after a long stall of the store, those of all workers.
 
 #ifndef QUEUECORE_READ_POOL_SCHEDULE_HPP
 #define QUEUECORE_READ_POOL_SCHEDULE_HPP
@@ -41,7 +41,7 @@ inline constexpr Milliseconds shortest_hang{100};
 // look best after an outage, because it fails more slowly than the others.
 inline constexpr std::size_t max_strikes = 2;
 // How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
-inline constexpr Milliseconds callback_grace{100};
+inline constexpr Milliseconds callback_grace{20};
 
 enum class Outcome : std::uint8_t { succeeded, failed, timed_out };
 

@@ -49,7 +49,7 @@ class Workers {
         if (!std::exchange(is_stopping_, true)) {
             for (Alarm& alarm : alarms_) alarm.next_cancel = Clock::now();
         }
-        wake_all_workers();
+        wake_all_workers(0);
         has_changed_.notify_all();
         while (auto read = schedule_.take_waiting()) fail(lock, std::move(read), QC_ERR_STOPPED, stopped_message);
     }
@@ -113,8 +113,8 @@ class Workers {
         for (Condition& idle : has_work_) idle.notify_one();
     }
 
-    void wake_all_workers() noexcept {
-        for (Condition& idle : has_work_) idle.notify_all();
+    void wake_all_workers(std::size_t min_strikes) noexcept {
+        for (std::size_t strikes = min_strikes; strikes <= max_strikes; ++strikes) has_work_[strikes].notify_all();
     }
 
     void run_query(Lock& lock, std::size_t worker, std::shared_ptr<Read> read) noexcept {
@@ -123,7 +123,7 @@ class Workers {
         const bool has_succeeded = read->run(worker);
         lock.lock();
         const bool is_in_time = schedule_.finish(worker, has_succeeded, Clock::now());
-        if (has_succeeded && is_in_time && schedule_.forgive()) wake_all_workers();
+        if (has_succeeded && is_in_time && schedule_.forgive()) wake_all_workers(1);
         const bool was_stopped = is_stopping_;
         wake_worker();
         if (was_stopped) has_changed_.notify_all();

@@ -208,8 +208,8 @@ void a_connection_stays_in_use_unless_it_hangs(bool hangs) {
         uses += 1;
         (hangs ? fail_slowly : fail)(page, worker);
     };
-    const auto queue = host.add(pool, query, 2'000);
-    host.run_until([&] { return queue->delivered == 2'000 || uses > 2; });
+    const auto queue = host.add(pool, query, 1'000'000);
+    host.run_until([&] { return (hangs && queue->delivered >= 2'000) || uses > 2 || queue->delivered == 1'000'000; });
     CHECK_EQUAL(uses > 2, !hangs);
 }
 

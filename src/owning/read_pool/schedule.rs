@@ -8,9 +8,9 @@
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-//! 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. Among equals, one that
-//!    has just failed goes last, so that a pool whose connections have all failed tries each of them. Any success clears the
-//!    strikes of all workers. But one whose query has hung has to succeed itself, unless the whole store has stalled.
+//! 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. A worker that returns
+//!    from a failure lets its equals go first, so that they take turns when all connections have failed. A success clears the
+//!    strikes of its worker and of those that have not hung, or after a long stall of the store, those of all workers.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -26,7 +26,7 @@ const SHORTEST_HANG: Duration = Duration::from_millis(100);
 /// look best after an outage, because it fails more slowly than the others.
 pub const MAX_STRIKES: usize = 2;
 /// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
-const CALLBACK_GRACE: Duration = Duration::from_millis(100);
+const CALLBACK_GRACE: Duration = Duration::from_millis(20);
 
 /// The delay after consecutive failures: none after the first, then 10 ms, which doubles up to `longest`.
 fn backoff(failures: u64, longest: Duration) -> Duration {

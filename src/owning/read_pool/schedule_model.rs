@@ -126,7 +126,7 @@ impl Model {
         };
         let pauses = query.follows == Success || (0..self.workers).any(is_healthy);
         let pause = if pauses { delay(failures(query.worker)).min(100) } else { 0 };
-        self.away.push((query.worker, if pause == 0 { now + 100 } else { now }));
+        self.away.push((query.worker, if pause == 0 { now + 20 } else { now }));
         Duration::from_millis(pause)
     }
 
