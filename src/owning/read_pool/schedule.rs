@@ -10,7 +10,7 @@
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
 //! 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. A worker that returns
 //!    from a failure lets its equals go first, so that they take turns when all connections have failed. A success clears the
-//!    strikes of its worker and of those that have not hung, or after a long stall of the store, those of all workers.
+//!    strikes of its worker and of those that have not hung, or after as many hangs as there are workers, those of all.
 
 use super::Stats;
 use crate::sync::Instant;
