@@ -1,5 +1,5 @@
 # Sets _queuecore_root to the nearest directory above this file that has include/queuecore.h, or to nothing if there is none.
-# _queuecore_here is this file's directory, by the path that leads there.
+# Also sets _queuecore_here to the path of this file's directory from which the search succeeded.
 #
 # CMake may have come through a link that bypasses the prefix, such as /lib for /usr/lib, so the real path is searched too. It
 # comes second, because a prefix's lib directory may be a link to a place without the headers.

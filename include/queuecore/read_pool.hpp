@@ -30,8 +30,8 @@ inline namespace read_pool_v3 {
 ///
 /// The pool's threads inherit the signal mask of the thread that creates it. Block the signals that you receive through
 /// `signalfd` or `sigwait` first, or they can reach those threads and kill the process. Create the pool after you
-/// daemonize, because its threads do not survive `fork`. A later child should end with `exec` or `_exit`, so that it
-/// does not destroy its copy of the pool.
+/// daemonize, because its threads do not survive `fork`. If you fork while it exists, end the child with `exec` or
+/// `_exit`, so that the child does not destroy its copy of the pool.
 class ReadPool {
   public:
     /// Makes the query on a worker return early, for example with `sqlite3_interrupt` on that worker's connection.

@@ -8,9 +8,9 @@
 // 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 // 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-// 5. A read goes to the idle worker with the fewest strikes, of which each failure gives one, up to two. A worker that returns
-//    from a failure lets its equals go first, so that they take turns when all connections have failed. A success clears the
-//    strikes of its worker and of those that have not hung, or after as many hangs as there are workers, those of all.
+// 5. A read goes to the idle worker with the fewest strikes. Each failure adds a strike, up to two. A worker that has just
+//    failed lets others with as many strikes go first, so that they take turns when all connections have failed. A success
+//    clears the strikes of every worker, except other workers whose queries have hung; `forgive` says when it clears those too.
 
 #ifndef QUEUECORE_READ_POOL_SCHEDULE_HPP
 #define QUEUECORE_READ_POOL_SCHEDULE_HPP

@@ -187,10 +187,10 @@ unsafe fn free_source(block: NonNull<Source>) {
 // SAFETY: blocks stay valid until `deallocate`, whatever happens to the heap and its clones, which are one allocator.
 unsafe impl Allocator for Heap {
     fn allocate(&self, layout: Layout) -> std::result::Result<NonNull<[u8]>, AllocError> {
-        let Some(source) = self.source() else { return Global.allocate(layout) };
-        if layout.size() == 0 {
-            return Global.allocate(layout); // returns an aligned dangling pointer, without allocating
-        }
+        // For an empty block, `Global` returns a dangling pointer without allocating.
+        let Some(source) = self.source().filter(|_| layout.size() > 0) else {
+            return Global.allocate(layout);
+        };
         let block = source.allocate(layout).ok_or(AllocError)?;
         source.bytes.fetch_add(layout.size(), Relaxed);
         Ok(NonNull::slice_from_raw_parts(block, layout.size()))

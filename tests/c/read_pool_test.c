@@ -281,13 +281,18 @@ static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
     stop();
 }
 
-static void a_slow_cancel_hook_does_not_hold_up_completed_pages(void) {
+/* One of two workers hangs, and the timer thread stays in its cancel hook, until is_released is set. */
+static void start_with_blocked_cancel_hook(int64_t timeout_ms) {
     callbacks.cancel = cancel;
-    start(2, 1);
+    start(2, timeout_ms);
     callbacks.cancel = NULL;
     const qc_queue_id hung = start_read("hangs", 1);
     while (!GET(is_in_cancel)) sleep_us(1000);
     OK(qc_group_remove_queue(loop->group, hung));
+}
+
+static void a_slow_cancel_hook_does_not_hold_up_completed_pages(void) {
+    start_with_blocked_cancel_hook(1);
     drain_backlogs_in_batches();
     stop();
 }
@@ -299,12 +304,7 @@ static void block_wake_up(void *ctx) {
 
 /* The cancel hook keeps the timer thread busy, so the healthy worker has to wake the loop for its second batch of pages. */
 static void a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group(void) {
-    callbacks.cancel = cancel;
-    start(2, 20);
-    callbacks.cancel = NULL;
-    const qc_queue_id hung = start_read("hangs", 1);
-    while (!GET(is_in_cancel)) sleep_us(1000);
-    OK(qc_group_remove_queue(loop->group, hung));
+    start_with_blocked_cancel_hook(20);
     start_read("", 1);
     CHECK_EQUAL(consume(wait_until_ready()), 1);
     start_read("", 1);

@@ -38,7 +38,7 @@ final class Native {
             layoutVersion = layout(Slots.Layout.VERSION);
         } catch (UnsatisfiedLinkError e) {
             throw (Error) new UnsatisfiedLinkError("queuecore's native library has no methods for " + Native.class.getName()
-                    + ". If you shade the jar, do not relocate its package").initCause(e);
+                    + ". Use the JNI library of this jar's version, and if you shade the jar, do not relocate its package").initCause(e);
         }
         if (layoutVersion != LAYOUT_VERSION || version() < OLDEST_LIBRARY) {
             throw new UnsatisfiedLinkError("queuecore " + NativeLibrary.version() + " does not fit this jar. Use the library of the"
