@@ -8,7 +8,7 @@ source scripts/common.sh
 usage() {
     cat >&2 <<'END'
 usage: benches/compare.sh WHAT [COMMIT] [--quick]
-COMMIT is the latest release by default. Counts of instructions need valgrind.
+COMMIT is the latest release by default.
 
   checklist      instructions of all calls that the paging checklist prescribes for a message; COMMIT from 0.2.10 on.
                  Without COMMIT: against a hand-written queue
@@ -42,6 +42,7 @@ if ((${#words[@]} == 2)) && ! git rev-parse --quiet --verify "$commit^{commit}" 
     echo "$commit is no commit of this clone." >&2
     usage
 fi
+scripts/install-deps.sh cpp bench valgrind
 program=$target/bench-build/compare-$what
 
 # build SOURCE [FLAG...]: with lazy binding, the program also starts with a library that lacks the newer calls.
@@ -61,12 +62,12 @@ build_both() {
 
 # build_in_both_trees SOURCE [FLAG...]: for code that depends on the examples. The commit's program has only this file from today.
 build_in_both_trees() {
-    local sources
+    local sources copy=$1
     old_program=$program-before
     sources=$(sources_of "$commit")
-    cp "$1" "$sources/$1"
-    [[ ! -d $sources/docs/examples ]] || sed -i 's|\.\./examples/|../docs/examples/|' "$sources/$1"
-    headers=$sources/include program=$old_program build "$sources/$1" "${@:2}"
+    [[ ! -d $sources/docs/examples ]] || copy=${1/#examples/docs/examples} # their place up to 0.2.8
+    install -Dm 644 "$1" "$sources/$copy"
+    headers=$sources/include program=$old_program build "$sources/$copy" "${@:2}"
     build "$@"
 }
 
@@ -203,7 +204,7 @@ case $what in
         ;;
     broker)
         unit='instructions per message'
-        build_in_both_trees benches/instructions/broker.cpp -pthread -lsqlite3
+        build_in_both_trees examples/broker/bench/instructions.cpp -pthread -lsqlite3
         compare count_in_broker
         ;;
     rejections)

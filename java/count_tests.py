@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""count_java_tests.py REPORT...: prints the totals of Maven's XML test reports, which Maven omits with --quiet."""
+"""count_tests.py REPORT...: prints the totals of Maven's XML test reports, which Maven omits with --quiet."""
 
 import sys
 from collections import Counter

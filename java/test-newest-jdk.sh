@@ -3,11 +3,12 @@
 # default JDK or in /usr/lib/jvm. To use another JDK, set JDK to its directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+scripts/install-deps.sh java
 first_with_virtual_threads=21
 # From Java 24 on, a virtual thread can be unmounted from its carrier thread while it holds a monitor.
 first_with_unpinned_monitors=24
 
-source scripts/newest-jdk.sh
+source java/newest-jdk.sh
 if ((newest_version < first_with_virtual_threads)); then
     echo "SKIPPED: the tracker's tests with virtual threads. Found no Java $first_with_virtual_threads or later; set JDK to its folder"
     exit 0
@@ -24,6 +25,6 @@ declare -A path_options=([class]="--class-path" [module]="--add-modules org.queu
 for path in class module; do
     access=$(tr '\n' ' ' <docs/usage.md | grep -oP "[-\w=.]+(?=. for the $path path)")
     # shellcheck disable=SC2086 # an entry of path_options can hold several arguments, which must be split
-    scripts/with-timeout.sh "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes examples/Usage.java 2>&1 |
+    tests/harness/with-timeout.sh "$newest/bin/java" "$access" ${path_options[$path]} java/queuecore/target/classes examples/Usage.java 2>&1 |
         diff <(sed -n 's|^// prints: ||p' examples/Usage.java) -
 done

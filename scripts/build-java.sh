@@ -23,7 +23,7 @@ rm -rf java/queuecore/target/classes/native
 started=$(mktemp)
 # Reports of earlier runs do not count.
 count_tests() {
-    find java -path '*/target/*-reports/TEST-*.xml' -newer "$started" -exec scripts/count_java_tests.py {} +
+    find java -path '*/target/*-reports/TEST-*.xml' -newer "$started" -exec java/count_tests.py {} +
     rm "$started"
 }
 trap count_tests EXIT

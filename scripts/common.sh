@@ -2,30 +2,31 @@
 # Variables and functions shared by the build and test scripts. Source this file from the repository root.
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-first_with_groups=4c9e2a2 # the commit of release 0.2.4
-with_timeout=$PWD/scripts/with-timeout.sh
+with_timeout=$PWD/tests/harness/with-timeout.sh
 
 passed=0
 set -o errtrace
 trap 'echo "FAILED after $passed tests, in line $LINENO of ${BASH_SOURCE[0]}: $BASH_COMMAND" >&2' ERR
 pass() { passed=$((passed + 1)) && echo "ok  $1"; }
 
+# check NAME COMMAND...: counts the command as a test. A failure does not stop the script, which must check $failed.
+failed=0
+check() {
+    if "${@:2}"; then
+        pass "$1"
+    else
+        failed=$((failed + 1))
+        echo "FAILED: $1"
+    fi
+}
+
+# prints_expected SOURCE COMMAND...: compares the command's output with the `// prints:` comments in SOURCE.
+prints_expected() { "${@:2}" | diff <(sed -n 's|^// prints: ||p' "$1") -; }
+
 # quietly COMMAND...: runs COMMAND, and prints the command line and its output only if it fails.
 quietly() {
     local output
     output=$("$@" 2>&1) || { printf '%s\n' "$*" "$output" >&2 && return 1; }
-}
-
-# play_seeds FILE COUNT COMMAND...: runs a simulation for the random seeds 0 to COUNT - 1, split over two processes, and
-# writes the output to FILE in seed order. COMMAND receives a first seed and a count as its last arguments.
-play_seeds() {
-    local file=$1 count=$2 half=$(($2 / 2)) status=0
-    "$with_timeout" "${@:3}" 0 $half >"$file" &
-    "$with_timeout" "${@:3}" $half $((count - half)) >"$file.rest" || status=$?
-    wait $! || status=$?
-    cat "$file.rest" >>"$file"
-    rm "$file.rest"
-    return $status
 }
 
 # add_rust_target TRIPLE: installs Rust's standard library for the target TRIPLE, unless it is already installed.
@@ -43,6 +44,22 @@ use_zig() {
 
 # releases: prints the version and the commit of each release, oldest first.
 releases() { grep '^[0-9]' tests/compat/releases.txt; }
+
+# moves_since COMMIT: prints "OLD NEW" for each file that has moved since COMMIT. It follows one commit at a time, so
+# it also finds a file that was moved in one commit and rewritten in another.
+moves_since() {
+    local renames=(--find-renames --diff-filter=R --name-status)
+    { git log --reverse --format= "${renames[@]}" "$1..HEAD" && git diff "${renames[@]}" HEAD; } | awk '
+        NF == 3 { origin[$3] = ($2 in origin) ? origin[$2] : $2; delete origin[$2] }
+        END { for (file in origin) print origin[file], file }'
+}
+
+# is_same_code FILE FILE: succeeds if the sources differ at most in what a move changes, which are the directories of
+# local includes and the comments on lines of their own. Comments for clang-tidy still count.
+is_same_code() {
+    local without_paths=(sed -e '/NOLINT/!{ \|^ *//|d }' -e 's|^#include ".*/|#include "|')
+    [[ -e $1 && -e $2 ]] && cmp --silent <("${without_paths[@]}" "$1") <("${without_paths[@]}" "$2")
+}
 
 # sources_of COMMIT: extracts the source tree of COMMIT, and prints the path of its directory.
 sources_of() {
@@ -71,70 +88,11 @@ rust_dependencies() { echo "$(cargo metadata --no-deps --format-version 1 | grep
 
 soname() { readelf --dynamic "$1" | sed -n 's/.*(SONAME).*\[\(.*\)\]/\1/p'; }
 
-# page_lines HEADING LANGUAGE [DIRECTORY]: prints the first LANGUAGE code block under HEADING in docs/packages.md. The
-# placeholder /path/to/queuecore is replaced by DIRECTORY, which defaults to the current directory.
-page_lines() {
-    awk -v heading="### $1" -v fence='```'"$2" '
-        inside && /^```/ { exit }
-        inside { print; next }
-        /^#/ { in_section = $0 == heading }
-        in_section && $0 == fence { inside = 1 }
-        END { exit !inside }' docs/packages.md | sed "s|/path/to/queuecore|${3:-$PWD}|"
-}
+# example_programs: prints the main source file of each program in examples/, except the STOMP broker.
+example_programs() { printf '%s\n' examples/*.{c,cpp,rs,java} examples/*/main.{c,cpp}; }
 
-# page_script HEADING: prints the shell commands under HEADING in docs/packages.md as a script that runs without sudo.
-page_script() {
-    echo 'set -e; sudo() { "$@"; }'
-    page_lines "$1" sh
-}
-
-# new_project DIRECTORY: creates a standalone CMake project that builds examples/history.cpp as the program `broker`.
-# Standard input supplies the last lines of CMakeLists.txt, which add the dependency on queuecore.
-new_project() {
-    mkdir -p "$1"
-    cp examples/history.cpp "$1/broker.cpp"
-    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' \
-        'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
-}
-
-# run_broker COMMAND...: runs a build of examples/history.cpp, and compares its output with the `// prints:` comments.
-run_broker() { "$with_timeout" "$@" | diff <(sed -n 's|^// prints: ||p' examples/history.cpp) -; }
-
-# build_and_run DIRECTORY [CMAKE OPTION...]: builds a project created by new_project, and checks its program's output.
-build_and_run() {
-    quietly cmake -S "$1" -B "$1/build" "${@:2}"
-    quietly cmake --build "$1/build"
-    run_broker "$1/build/broker"
-}
-
-# check_static_library ARCHIVE: links the whole archive into a shared object, which must export exactly the functions of
-# queuecore.h. Then links a program against that object, to check that the installed glibc resolves all its imports.
-check_static_library() {
-    "${CROSS_COMPILE:-}gcc" -shared -Wl,--no-undefined,--whole-archive "$1" -Wl,--no-whole-archive -lpthread -ldl -lm -o "$1.plugin"
-    diff <(c_functions) <(exports "$1.plugin")
-    "${CROSS_COMPILE:-}gcc" -Iinclude examples/usage.c "$1.plugin" -pthread -o "$1.program"
-    rm "$1.plugin" "$1.program"
-}
-
-c_functions() { grep -oP '\bqc_\w+(?=\()' tests/abi.txt | sort -u; }
-exports() { "${CROSS_COMPILE:-}nm" --dynamic --defined-only "$1" | awk '{ print $3 }' | sort; }
-
-# check_installed PREFIX DIRECTORY: tests the installation in PREFIX by following docs/packages.md in a new project.
-check_installed() {
-    local prefix=$1 project=$2
-    diff -r --exclude=blazingmq include "$prefix/include"
-    diff -r bindings/blazingmq "$prefix/include/queuecore/blazingmq"
-    check_static_library "$prefix/lib/libqueuecore.a"
-    {
-        page_lines find_package cmake
-        echo 'add_library(plugin MODULE broker.cpp)'
-        page_lines 'The static library' cmake
-    } | new_project "$project"
-    build_and_run "$project" -DCMAKE_PREFIX_PATH="$prefix"
-    exports "$project/build/libplugin.so" | awk '/^qc_/ { exit 1 }'
-    page_script pkg-config | env --chdir="$project" PKG_CONFIG_PATH="$prefix/lib/pkgconfig" sh
-    LD_LIBRARY_PATH=$prefix/lib run_broker "$project/broker"
-}
+# program_name SOURCE: prints usage.cpp for examples/usage.cpp, and broker.cpp for examples/broker/main.cpp.
+program_name() { basename "${1/\/main./.}"; }
 
 # compile_example SOURCE PROGRAM [C/C++ FLAG...]: compiles a C, C++ or Rust program against the output of `make build`.
 compile_example() {

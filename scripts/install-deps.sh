@@ -69,7 +69,7 @@ for part in "$@"; do
     sqlite) command -v sqlite3 >/dev/null || missing+=(sqlite3) ;;
     valgrind) command -v valgrind >/dev/null || missing+=(valgrind) ;;
     wine) command -v wine >/dev/null || missing+=(wine wine64) ;;
-    compat) command -v patch >/dev/null || missing+=(patch) ;;
+    compat | patch) command -v patch >/dev/null || missing+=(patch) ;;
     install)
         command -v git >/dev/null || missing+=(git)
         command -v clang++ >/dev/null || missing+=(clang)

@@ -2,8 +2,8 @@
 # lint-sources.sh [FILE...]: checks C and C++ files with clang-tidy, and Java files with `javac -Xlint -Werror`.
 # Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
 #
-# clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their formatting since the
-# latest release, at which all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy
+# clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their place or formatting
+# since the latest release, at which all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy
 # may have become stricter, it checks every file by itself, so that the static analyzer also visits the functions of a header that no
 # source reaches.
 set -euo pipefail
@@ -11,6 +11,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 scratch=$target/lint
 baseline=9f67689
+last_before_moves=37299e3 # a file that moved up to this commit has been checked since, and stays so
 formatter=$(command -v clang-format-19 || echo clang-format)
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
@@ -21,15 +22,20 @@ files_since() {
     git ls-files --others --exclude-standard -- "${patterns[@]}"
 }
 
-# without_reformatted COMMIT: copies a list of files, except those that differ from this commit only by `make fmt`.
-# It keeps files with a NOLINT comment, which formatting can move to another line.
-without_reformatted() {
-    local file
+# without_unchanged COMMIT: copies a list of files, except those that have only been moved or reformatted since this
+# commit. It keeps reformatted files with a NOLINT comment, which formatting can move to another line.
+without_unchanged() {
+    local file old
+    local -A old_path
+    while read -r old file; do old_path[$file]=$old; done < <(moves_since "$1")
     while read -r file; do
-        if [[ $file == *.java ]] || grep --quiet NOLINT "$file" ||
-            ! git show "$1:$file" 2>/dev/null | "$formatter" --assume-filename="$file" | cmp --silent - "$file"; then
-            echo "$file"
+        old=$1:${old_path[$file]:-$file}
+        if git cat-file -e "$old" 2>/dev/null; then
+            ! is_same_code <(git show "$old") "$file" || continue
+            [[ $file == *.java ]] || grep --quiet NOLINT "$file" ||
+                ! is_same_code <(git show "$old" | "$formatter" --assume-filename="$file") "$file" || continue
         fi
+        echo "$file"
     done
 }
 
@@ -50,7 +56,7 @@ tidy() {
     fi
     # By default, the analyzer spends seconds on each function that uses the C++ library.
     output=$(clang-tidy --quiet --header-filter="$headers" "$file" -- -Wall -Wextra "${flags[@]}" \
-        -Xclang -analyzer-config -Xclang max-nodes=10000 -Iinclude -Ibindings/blazingmq{,/backlog} -Itests/blazingmq/{bde,bmq} 2>&1) ||
+        -Xclang -analyzer-config -Xclang max-nodes=10000 -Iinclude -Ibindings/blazingmq{,/backlog} -Ibindings/blazingmq/tests/{bde,bmq} 2>&1) ||
         { echo "$output" && return 1; }
 }
 export -f tidy
@@ -79,7 +85,8 @@ lint_java() {
     for file in "$@"; do
         [[ $file != java/queuecore*/src/*/java/* ]] || continue
         classpath=java/queuecore/target/classes:java/queuecore-activemq/target/classes
-        module=$(cut -d / -f 1,2 <<<"$file")
+        module=$(dirname "$file")
+        while [[ $module == */* && ! -e $module/pom.xml ]]; do module=${module%/*}; done
         if [[ -e $module/pom.xml ]]; then
             if [[ ! -v dependencies[$module] ]]; then
                 "${maven[@]}" -f "$module/pom.xml" dependency:build-classpath -Dmdep.outputFile="$scratch/classpath"
@@ -97,15 +104,16 @@ if (($# == 0)); then
     [[ ${LINT:-all} == all ]] || { echo "LINT is \"$LINT\", but its only value is all" >&2 && exit 2; }
     read -r _ latest < <(releases | tail -n 1)
     scripts/has-commit.sh "$latest"
-    # The examples were in docs/ then.
-    moved=$(git ls-tree -r --name-only $baseline docs/examples | sed 's|^docs/||')
-    list=$(files_since $baseline A | grep --invert-match --line-regexp --fixed-strings "$moved")
+    # The exempt files are those of the baseline, whose examples were in docs/. They keep that status when they move.
+    exempt=$(git ls-tree -r --name-only $baseline | sed 's|^docs/||')
+    exempt+=$'\n'$(moves_since $last_before_moves | awk 'NR == FNR { exempt[$1]; next } $1 in exempt { print $2 }' <(echo "$exempt") -)
+    list=$(files_since $baseline A | grep --invert-match --line-regexp --fixed-strings "$exempt")
     mapfile -t reported_files <<<"$list"
     # Adding a line that turns off a check cannot make a file fail.
     stricter=$(git show "$latest:.clang-tidy" | diff - .clang-tidy | grep '^[<>]' | grep --invert-match '^> *-[a-z]' || true)
     if [[ ${LINT:-} != all && -z $stricter ]]; then
         # javac is quick, and a change to one Java class can cause a warning in another.
-        changed=$(files_since "$latest" AM | without_reformatted "$latest" && git ls-files '*.java')
+        changed=$(files_since "$latest" AM | without_unchanged "$latest" && git ls-files '*.java')
         list=$(grep --line-regexp --fixed-strings "$changed" <<<"$list")
         list=$(without_included_headers "$list")
     fi

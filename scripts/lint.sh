@@ -4,6 +4,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 
+# sources PATTERN: prints the matching files that are in the working tree and not ignored, wherever they are.
+sources() { git ls-files --cached --others --exclude-standard -- "$1" | grep --invert-match --line-regexp --fixed-strings "$(git ls-files --deleted)"; }
+
 echo "format" && cargo fmt --all --check && rustfmt --edition 2024 --check fuzz/stomp.rs
 echo "C and C++ format" && scripts/format-cpp.sh --check
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
@@ -11,7 +14,7 @@ echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
         cargo clippy --lib --profile test --locked --quiet -- -D warnings
 echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
-echo "shell scripts" && shellcheck -x scripts/{.,compat}/*.sh benches/{.,history,stomp}/*.sh .ci/run
+echo "shell scripts" && sources '*.sh' | xargs shellcheck -x .ci/run
 # Debian and Ubuntu do not package actionlint.
 PATH=$PATH:$target/actionlint/bin
 if ! command -v actionlint >/dev/null && command -v micromamba >/dev/null; then
@@ -22,11 +25,12 @@ if command -v actionlint >/dev/null; then
 else
     echo "SKIPPED: the workflows, since actionlint is not installed"
 fi
-echo "Python" && mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" tests/{compat,demo,harness,loads,mutants,scripts}/*.py
-mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" benches/owning/run.py scripts/{count_java_tests,run_suites}.py tests/monitoring/judge.py
-mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" scripts/api-reference/*.py scripts/{check_docs,follow_tutorial}.py
-mypy --strict --no-error-summary --cache-dir "$target/lint/mypy" examples/stomp-broker/{.,tests}/*.py \
-    examples/store/*.py tests/examples/stores/*.py
+echo "Python"
+# Several directories have a run.py or a judge.py, so mypy checks each by itself. notices.py is older than this check.
+for directory in $(sources '*.py' | xargs dirname | sort -u); do
+    sources ":(glob)$directory/*.py" | grep --invert-match '^scripts/notices.py$' |
+        MYPYPATH=scripts:tests/harness:examples/stomp-broker/tests xargs mypy --strict --no-error-summary --cache-dir "$target/lint/mypy"
+done
 echo "C header" && scripts/check-header.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 

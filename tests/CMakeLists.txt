@@ -1,4 +1,5 @@
-# The C and C++ tests of the shared library: one program per file in c/, cpp/ and blazingmq/.
+# The C and C++ tests of the shared library: one program per file in c/ and cpp/.
+# The tests of the BlazingMQ headers join this project to share its precompiled headers.
 cmake_minimum_required(VERSION 3.16)
 project(queuecore-tests C CXX)
 enable_testing()
@@ -13,29 +14,30 @@ if(QUICK)
   add_compile_options(-O0 -DSAMPLE)
 endif()
 
-file(GLOB c_tests CONFIGURE_DEPENDS c/*.c)
-file(GLOB cpp_tests CONFIGURE_DEPENDS cpp/*.cpp blazingmq/*.cpp)
-if(QUICK)
-  # This program cannot use the precompiled headers, so it is one of the slowest to compile.
-  list(FILTER cpp_tests EXCLUDE REGEX "/read_pool_clock_test\\.cpp$")
-endif()
-foreach(source IN LISTS c_tests cpp_tests)
+function(add_test_program source)
   get_filename_component(name ${source} NAME)
   string(REPLACE "." "_" target ${name})
   add_executable(${target} ${source})
   target_link_libraries(${target} PRIVATE queuecore::queuecore Threads::Threads ${CMAKE_DL_LIBS})
-  # bde/ imitates the few headers of BDE that BlazingMQ's map needs.
-  target_include_directories(${target} PRIVATE blazingmq/bde ../bindings/blazingmq)
   # All C++ programs share the first one's precompiled headers, except one that has to configure libstdc++ itself.
-  if(source IN_LIST cpp_tests AND NOT name STREQUAL "read_pool_clock_test.cpp")
+  if(name MATCHES "\\.cpp$" AND NOT name STREQUAL "read_pool_clock_test.cpp")
     if(first_program)
       target_precompile_headers(${target} REUSE_FROM ${first_program})
     else()
       target_precompile_headers(${target} PRIVATE <deque> <future> <map> <random> <set> <queuecore/owning.hpp>)
-      set(first_program ${target})
+      set(first_program ${target} PARENT_SCOPE)
     endif()
   endif()
   add_test(NAME ${name} COMMAND ${target})
   set_tests_properties(${name} PROPERTIES TIMEOUT 120)
+endfunction()
+
+file(GLOB sources CONFIGURE_DEPENDS c/*.c cpp/*.cpp)
+if(QUICK)
+  # This program cannot use the precompiled headers, so it is one of the slowest to compile.
+  list(FILTER sources EXCLUDE REGEX "/read_pool_clock_test\\.cpp$")
+endif()
+foreach(source IN LISTS sources)
+  add_test_program(${source})
 endforeach()
-add_subdirectory(blazingmq/backlog)
+add_subdirectory(../bindings/blazingmq/tests blazingmq)

@@ -5,7 +5,7 @@
 #include "../../cpp-example/cursor/bare_queue.hpp"
 #include "../../cpp-example/cursor/baselines.hpp"
 #include "../../cpp-example/cursor/owning_queue.hpp"
-#include "../../cpp-example/median.hpp"
+#include "../../tests/harness/median.hpp"
 #include "repeating_store.hpp"
 #include "setups.hpp"
 

@@ -2,7 +2,7 @@
 // "in turn" and "oldest" cannot: they go through all of them.
 #include "scaling.hpp"
 
-#include "../../cpp-example/median.hpp"
+#include "../../tests/harness/median.hpp"
 #include "group_setups.hpp"
 #include "setups.hpp"
 

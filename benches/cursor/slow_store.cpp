@@ -2,7 +2,7 @@
 // spins for each message, and has a prefetch of 32.
 #include "slow_store.hpp"
 
-#include "../../cpp-example/median.hpp"
+#include "../../tests/harness/median.hpp"
 #include "../../examples/event_loop.hpp"
 #include "stores.hpp"
 #include <queuecore/owning.hpp>

@@ -8,7 +8,7 @@
 //
 // All maps take turns in one process, and the results are medians of several rounds. The last line of each size
 // is not a map, but what a single cache miss costs.
-#include "../../cpp-example/median.hpp"
+#include "../../tests/harness/median.hpp"
 #include "engines.hpp"
 
 #include <array>

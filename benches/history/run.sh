@@ -4,6 +4,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+scripts/install-deps.sh cpp bench
+make build
+mkdir -p "$target/bench"
 cargo build --release --locked --quiet --lib --example hashbrown_history
 cmake -S benches -B "$target/benches" -DCMAKE_BUILD_TYPE=Release -Dqueuecore_DIR="$PWD/cmake" \
     -DQUEUECORE_TARGET_DIR="$target" >/dev/null

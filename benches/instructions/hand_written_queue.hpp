@@ -1,7 +1,7 @@
 // The baseline of checklist.cpp: what a broker would write without the library.
 #pragma once
 
-#include "../../tests/check.h"
+#include "../../tests/harness/check.h"
 #include <queuecore.h>
 
 #include <atomic>

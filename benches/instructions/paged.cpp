@@ -1,5 +1,5 @@
 // The instructions of a message that is pushed into a group's backlog, read back, pulled and acknowledged, for compare.sh.
-#include "../../tests/check.h"
+#include "../../tests/harness/check.h"
 #include "count.hpp"
 #include <queuecore.hpp>
 

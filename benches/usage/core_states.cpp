@@ -3,7 +3,7 @@
 //
 // A core executes fewer instructions per cycle while its other hardware thread is busy, and a virtual machine can neither see nor
 // control that. So each sample is classified by how fast the core runs no-ops just before and after it.
-#include "../../cpp-example/median.hpp"
+#include "../../tests/harness/median.hpp"
 #include "../../cpp-example/usage/activemq_counters.hpp"
 #include "../../cpp-example/usage/message_pattern.hpp"
 #include <queuecore.hpp>

@@ -2,7 +2,7 @@
 #ifndef BENCH_SPREAD_HPP
 #define BENCH_SPREAD_HPP
 
-#include "../../cpp-example/median.hpp"
+#include "../../tests/harness/median.hpp"
 
 #include <cstdio>
 #include <vector>

@@ -8,9 +8,9 @@
 //   usage has the rates at the limit, then those with 1, 2, ... threads.
 //   decisions disturbed NUMBER...: like usage, but each row has a fourth number, its steal time in percent.
 //   decisions summary KIND NUMBER...: the same, but prints the measure and the verdict of each row of the summary.
-#include "../../cpp-example/conclusions.hpp"
-#include "../../cpp-example/summary.hpp"
-#include "../../cpp-example/usage/rounds.hpp"
+#include "../conclusions.hpp"
+#include "../summary.hpp"
+#include "../usage/rounds.hpp"
 
 #include <fstream>
 #include <iostream>

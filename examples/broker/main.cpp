@@ -1,8 +1,8 @@
-// Runs the reference broker, whose code is in the directories broker and store. This file plays the clients: after a
+// Runs the reference broker, whose code is in this directory and in ../store. This file plays the clients: after a
 // restart, a producer sends all of its orders again, and two competing consumers still receive each one once.
 // Link with -lsqlite3.
-#include "broker/broker.hpp"
-#include "store/temporary_file.hpp"
+#include "broker.hpp"
+#include "../store/temporary_file.hpp"
 
 #include <iostream>
 

@@ -1,7 +1,7 @@
 // Sends 3 MiB to each of 1,000 subscribers within a memory limit of 8 MiB: first live, and then from the store after a
-// restart. The code to copy is in fan_out/; this file plays the clients. Link with -lsqlite3.
-#include "fan_out/broker.hpp"
-#include "store/temporary_file.hpp"
+// restart. The code to copy is in the headers; this file plays the clients. Link with -lsqlite3.
+#include "broker.hpp"
+#include "../store/temporary_file.hpp"
 
 #include <iostream>
 

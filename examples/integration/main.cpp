@@ -1,7 +1,7 @@
 // The program of docs/cursor.md. It stores 10 MB under a memory limit of 1 MB, restarts, and delivers the messages
-// beside a hung consumer. The part to copy is integration/paging.hpp.
-#include "integration/paging.hpp"
-#include "integration/stand_ins.hpp"
+// beside a hung consumer. The part to copy is paging.hpp.
+#include "paging.hpp"
+#include "stand_ins.hpp"
 
 using namespace integration;
 

@@ -1,4 +1,4 @@
-# Alert rules for the metrics that prometheus.cpp exports. Scrape at least once a minute.
+# Alert rules for the metrics that exporter.hpp writes. Scrape at least once a minute.
 # When an alert fires, look up its name in docs/troubleshooting.md.
 groups:
   - name: queuecore

@@ -1,6 +1,6 @@
-// A broker that exports its statistics with the headers in the directory prometheus. Call scrape() from the HTTP server that your
+// A broker that exports its statistics with the headers in this directory. Call scrape() from the HTTP server that your
 // broker has, on any thread. alerts.yml has alert rules for these metrics.
-#include "prometheus/exporter.hpp"
+#include "exporter.hpp"
 #include <queuecore/read_pool.hpp>
 
 #include <future>

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# stomp-python.sh ARGUMENT...: runs Python with the client library stomp.py, which the first run installs from PyPI
+# python.sh ARGUMENT...: runs Python with the client library stomp.py, which the first run installs from PyPI
 # into a virtual environment in the target directory.
 set -euo pipefail
-venv=$(cd "$(dirname "$0")/.." && source scripts/common.sh && echo "$target/stomp/venv")
+venv=$(cd "$(dirname "$0")/../.." && source scripts/common.sh && echo "$target/stomp/venv")
 stomp_version=9.0.0
 
 # Check the installed version of stomp.py, so that an interrupted installation or a new pinned version reinstalls it.

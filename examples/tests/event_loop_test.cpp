@@ -6,8 +6,8 @@
 #include <cstddef> // defines the macro
 #undef _GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT
 
-#include "../../examples/event_loop.hpp"
-#include "../harness/test_case.hpp"
+#include "../event_loop.hpp"
+#include "../../tests/harness/test_case.hpp"
 
 #include <ctime>
 #include <sys/syscall.h>

@@ -1,10 +1,10 @@
 // Runs the steps of "Test your deduplication" in docs/history.md against that page's program.
 #define main example_main
-#include "../../examples/history.cpp" // NOLINT(bugprone-suspicious-include)
+#include "../history.cpp" // NOLINT(bugprone-suspicious-include)
 #undef main
 
-#include "../harness/simulated_clock.hpp"
-#include "../harness/test_case.hpp"
+#include "../../tests/harness/simulated_clock.hpp"
+#include "../../tests/harness/test_case.hpp"
 
 #include <deque>
 

@@ -1,8 +1,8 @@
-// A multi-threaded server with persistent queues. The code to copy is threads/server.hpp, with what it includes.
+// A multi-threaded server with persistent queues. The code to copy is server.hpp, with what it includes.
 // This file plays the clients: four threads publish to one queue, and a consumer receives the messages after a restart.
 // Link with -lsqlite3.
-#include "store/temporary_file.hpp"
-#include "threads/server.hpp"
+#include "../store/temporary_file.hpp"
+#include "server.hpp"
 
 #include <iostream>
 

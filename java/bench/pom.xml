@@ -6,7 +6,7 @@
     <groupId>org.queuecore</groupId>
     <artifactId>queuecore-parent</artifactId>
     <version>0.2.12</version>
-    <relativePath>../../java/pom.xml</relativePath>
+    <relativePath>../pom.xml</relativePath>
   </parent>
   <artifactId>queuecore-bench</artifactId>
   <name>Benchmarks of the Java side</name>
@@ -22,7 +22,7 @@
       <version>${project.version}</version>
       <!-- What scripts/build-java.sh has built: it is in no repository. -->
       <scope>system</scope>
-      <systemPath>${project.basedir}/../../java/queuecore/target/queuecore-${project.version}.jar</systemPath>
+      <systemPath>${project.basedir}/../queuecore/target/queuecore-${project.version}.jar</systemPath>
     </dependency>
     <dependency>
       <groupId>org.apache.activemq</groupId>

@@ -5,14 +5,15 @@
 # JDK is the folder of another Java to measure on.
 # RELEASE_JAR is the agent of an earlier release: the rows jmh_* then show that too.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
+scripts/install-deps.sh java
 scripts/require-jdk.sh 17 mvn javac "${JDK:+$JDK/bin/}java"
 source scripts/common.sh
 scripts/build-java.sh
-mvn --batch-mode --quiet -Dstyle.color=never -f benches/java/pom.xml package
-bench=benches/java/target
+mvn --batch-mode --quiet -Dstyle.color=never -f java/bench/pom.xml package
+bench=java/bench/target
 trap 'rm -rf "$bench"/data-*' EXIT # the stores of brokers that were interrupted
-javac -d $bench/atomic -cp "$bench/lib/*" benches/java/atomic/org/apache/activemq/usage/MemoryUsage.java
+javac -d $bench/atomic -cp "$bench/lib/*" java/bench/atomic/org/apache/activemq/usage/MemoryUsage.java
 "${JDK:+$JDK/bin/}java" -Drounds="${ROUNDS:-5}" -Drows="${ROWS:-}" -Drelease="${RELEASE_JAR:-}" \
     -cp "$bench/classes:$(echo $bench/lib/*.jar | tr ' ' ':')" org.queuecore.bench.Main \
     "java/queuecore-activemq/target/queuecore-activemq-$version.jar" "java/queuecore/target/queuecore-$version.jar" $bench/atomic \

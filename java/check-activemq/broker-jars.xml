@@ -10,7 +10,7 @@
   <artifactId>broker-jars</artifactId>
   <packaging>pom</packaging>
   <name>The jars of a broker with KahaDB</name>
-  <description>scripts/check-activemq.sh fetches them for each version of ActiveMQ</description>
+  <description>java/check-activemq/run.sh fetches them for each version of ActiveMQ</description>
 
   <properties>
     <kahadb.version>${activemq.version}</kahadb.version>

@@ -10,7 +10,7 @@
   <artifactId>check-activemq</artifactId>
   <packaging>pom</packaging>
   <name>ActiveMQ's own tests with the agent</name>
-  <description>scripts/check-activemq.sh runs it</description>
+  <description>java/check-activemq/run.sh runs it</description>
 
   <properties>
     <minimum.jdk>17</minimum.jdk>

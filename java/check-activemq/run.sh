@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check-activemq.sh [PATTERN...]: the long checks of the agent, in both modes of paging. About an hour. PARTS selects among them:
+# run.sh [PATTERN...]: the long checks of the agent, in both modes of paging. About an hour. PARTS selects among them:
 #   published   ActiveMQ's own tests from Maven Central, or only the patterns. java/check-activemq/tests.txt runs in the first
 #               mode of PAGING, and cursor-tests.txt in each. Some of them listen on all interfaces, and one needs multicast.
 #   checksums   whether the agent knows the classes of all releases that Maven can download, or of VERSIONS.
@@ -9,10 +9,11 @@
 #   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
 #   random      long random runs, each with an unchanged broker as a control
 # For example:
-#   scripts/check-activemq.sh '**/MemoryUsage*Test.class'
-#   PARTS=published PAGING=false scripts/check-activemq.sh    the counter alone; AGENT=0: no agent, to compare
+#   java/check-activemq/run.sh '**/MemoryUsage*Test.class'
+#   PARTS=published PAGING=false java/check-activemq/run.sh    the counter alone; AGENT=0: no agent, to compare
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
+scripts/install-deps.sh java
 scripts/require-jdk.sh 17 mvn
 own_version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 module=$PWD/java/check-activemq
@@ -102,7 +103,7 @@ for part in ${PARTS:-published checksums versions newest compare random}; do
     # Together they have each version of the classes in known-classes.properties.
     versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3 6.4.0+6.3.3' 'Paging*IT,DeliveryIT' ;;
     newest)
-        source scripts/newest-jdk.sh
+        source java/newest-jdk.sh
         echo "Java $newest_version"
         VERSIONS='' with_versions 6.4.1+6.3.3 'Paging*IT,DeliveryIT' "-Djvm=${newest:?set JDK to the directory of a JDK}/bin/java"
         ;;

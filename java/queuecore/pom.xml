@@ -12,7 +12,7 @@
   <description>A memory tracker for message brokers: memory limits and backpressure without lock contention</description>
 
   <properties>
-    <!-- For the JVM of the tests. scripts/test-newest-java.sh sets it. -->
+    <!-- For the JVM of the tests. java/test-newest-jdk.sh sets it. -->
     <jvm.options />
   </properties>
 

@@ -158,7 +158,7 @@ fn two_groups_that_wake_each_other_under_their_locks_do_not_deadlock() {
 ///
 /// Loom cannot run C++, so `with` imitates the locking and polling of `include/queuecore/shared_group.hpp` around a
 /// real group, with one turn per call. Keep the two in step. `tests/cpp/shared_group_test.cpp` and
-/// `tests/tsan/shared_group.cpp` test the real `SharedGroup`.
+/// `tests/cpp_threads/shared_group.cpp` test the real `SharedGroup`.
 #[test]
 fn a_shared_group_leaves_no_work_without_a_poll_to_come() {
     for has_consumers in [true, false] {

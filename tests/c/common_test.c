@@ -1,5 +1,5 @@
 /* Status codes, versions and the last error. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* The cursor: asynchronous reads, eviction, the hard limit and reserved messages, through the C functions. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* The cursor: each promise of the header, with a store that is an array. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 // Common mistakes in C get a message that names their cause or their fix.
-#include "../check.h"
+#include "../harness/check.h"
 
 #include <queuecore.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* What happens once in the life of a tracker, on many short-lived trackers that several threads reach together. */
 #define _GNU_SOURCE
-#include "../played_cpus.h"
+#include "../harness/played_cpus.h"
 
 #include <pthread.h>
 #include <queuecore.h>

@@ -1,6 +1,6 @@
 /* The promises of the header for a group: errors, who frees a body, and an allocator that fails. */
 #define _POSIX_C_SOURCE 200112L
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 
 #include <string.h>

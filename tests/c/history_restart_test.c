@@ -1,5 +1,5 @@
 /* qc_history: keys from bytes, remembered values, restore and purge. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* qc_history: what the header promises. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef READ_POOL_SUPPORT_H
 #define READ_POOL_SUPPORT_H
 
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 
 #include <poll.h>

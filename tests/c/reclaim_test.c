@@ -1,5 +1,5 @@
 /* Who frees a body after qc_group_sent(). Each test makes the same calls whenever the group releases the body. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* What the header promises about qc_usage. */
 #define _GNU_SOURCE
-#include "../check.h"
+#include "../harness/check.h"
 #include <pthread.h>
 #include <queuecore.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Provides the class path of japicmp, which scripts/test-compat.sh uses to compare the API of two jars. -->
+<!-- Provides the class path of japicmp, which tests/compat/run.sh uses to compare the API of two jars. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.queuecore</groupId>

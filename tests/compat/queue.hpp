@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_COMPAT_QUEUE_HPP
 #define QUEUECORE_TESTS_COMPAT_QUEUE_HPP
 
-#include "../check.h"
+#include "../harness/check.h"
 #include "../harness/page.hpp"
 #include "later_calls.hpp"
 #include "world.hpp"

@@ -1,6 +1,6 @@
 // Seeded brokers with one large request and a light queue, on a simulated clock. Fails if too many large requests starve that a
 // FIFO semaphore serves, or too many light queues wait beside free memory.
-#include "../check.h"
+#include "../harness/check.h"
 #include "../harness/dice.hpp"
 #include "semaphores.hpp"
 

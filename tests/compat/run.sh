@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# test-compat.sh [CHECK...]: checks that programs written for the releases in tests/compat/releases.txt keep working
-# with the current library. Run `make build` and scripts/build-java.sh first.
+# run.sh [CHECK...]: checks that programs written for the releases in releases.txt keep working with the current
+# library.
 #
 #   CHECK      verifies that                                                                      releases checked
 #   waits      large reservations rarely starve in randomly generated broker simulations          none
-#   groups     simulated brokers do no worse (hangs, store reads) with groups than without        none
+#   groups     simulated brokers do no worse (hangs, reads, time) with groups than without        none
 #   calls      an existing C++ method calls no newer C function, unless its class refuses older   all releases
 #              libraries when it is constructed
 #   abi        C and C++ tests built with old headers pass with the current library               the oldest, 0.2.5
@@ -26,14 +26,18 @@
 # RELEASES='0.2.1 0.2.2', runs everything for those releases. BROKERS sets the number of simulated brokers of each kind
 # (default: 500, or 2,000 with RELEASES).
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 source scripts/common.sh
-source scripts/compat/simulations.sh
-source scripts/compat/calls.sh
-source scripts/compat/programs.sh
-source scripts/compat/layout.sh
-source scripts/compat/rust-java.sh
+source tests/compat/checks/simulations.sh
+source tests/compat/checks/calls.sh
+source tests/compat/checks/programs.sh
+source tests/compat/checks/layout.sh
+source tests/compat/checks/rust-java.sh
 today=$PWD
+
+# blazingmq_tests SOURCES: prints where that source tree has the BlazingMQ tests, which were in tests/ up to 0.2.11.
+blazingmq_tests() { if [[ -d $1/tests/blazingmq ]]; then echo "$1/tests/blazingmq"; else echo "$1/bindings/blazingmq/tests"; fi; }
+
 usual_checks=(waits groups calls abi sweep layout brokers headers api rust java)
 checks=("${usual_checks[@]}" examples demo)
 if (($# == 0)); then
@@ -43,12 +47,23 @@ fi
 for check in "$@"; do
     [[ " ${checks[*]} " == *" $check "* ]] || { echo "Unknown check '$check'. Choose from: ${checks[*]}" >&2 && exit 2; }
 done
+scripts/install-deps.sh cpp python
+make build
 mkdir -p "$target/compat"
 
 # These checks run once, in the current tree.
 [[ " $* " != *" waits "* ]] || check_waits
 [[ " $* " != *" groups "* ]] || check_groups
 [[ " $* " != *" calls "* ]] || check_calls
+[[ ! " $*" =~ ^( waits| groups| calls)+$ ]] || exit 0
+
+scripts/install-deps.sh demo bench doctest patch
+[[ " $* " != *" api "* ]] || scripts/install-deps.sh compat
+if [[ " $* " =~ \ (api|java)\  ]]; then
+    scripts/install-deps.sh java
+    scripts/require-jdk.sh 17 mvn java javac
+    scripts/build-java.sh
+fi
 
 # The others run in a copy of the sources of the old release $release, whose commit is $commit. $today is the current
 # tree, and $todays_half holds what the layout check builds from it once for all releases.
@@ -56,11 +71,12 @@ todays_half=$target/compat/today
 rm -rf "$todays_half"
 mkdir "$todays_half"
 
-# is_repeat PATH...: succeeds if the paths are unchanged since the old release and can be skipped (never with RELEASES).
+# is_repeat PATH...: succeeds if the files under these paths have at most been moved since the old release, so that they
+# can be skipped (never with RELEASES). $moved_to has the current path of each file that has moved.
 is_repeat() {
-    local path
-    [[ -z ${RELEASES:-} ]] || return 1
-    for path in "$@"; do diff --recursive --brief "$path" "$today/$path" &>/dev/null || return 1; done
+    local file files
+    [[ -z ${RELEASES:-} ]] && files=$(find "$@" -type f -exec realpath --relative-to=. {} + 2>/dev/null) || return 1
+    for file in $files; do is_same_code "$file" "$today/${moved_to[$file]:-$file}" || return 1; done
 }
 
 mapfile -t versions < <(releases | cut -d ' ' -f 1)
@@ -106,6 +122,8 @@ while read -r -u 3 release commit; do
     mkdir -p "$sources"
     git archive "$commit" | tar -x -C "$sources"
     apply_patches
+    declare -A moved_to=()
+    while read -r old new; do moved_to[$old]=$new; done < <(! is_checked_in_full || moves_since "$commit")
     cd "$sources"
     for check in "$@"; do
         is_due "$check" || continue

@@ -25,7 +25,7 @@ void instantiate_member_templates(queuecore::ChronoHistory<int>& history) {
 #endif
 
 #if __has_include(<queuecore/owning.hpp>)
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 template class queuecore::owning::Group<Body, Journal>;
 template class queuecore::owning::Page<Body>;

@@ -1,5 +1,5 @@
 // queuecore::ChronoHistory: each call with a time or a duration. And History's members stay free of overloads.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <functional>

@@ -1,5 +1,5 @@
 // queuecore::Cursor: what on_ready may do, whichever call runs it.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <array>

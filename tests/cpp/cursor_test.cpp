@@ -1,5 +1,5 @@
 // queuecore::Cursor: exceptions of the store, moves, and on_ready from other threads.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <algorithm>

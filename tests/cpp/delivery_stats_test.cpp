@@ -1,5 +1,5 @@
 // The counters of consumer progress, through the C++ classes. tests/group/random.rs compares them with a model.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 #include <array>
 

@@ -1,5 +1,5 @@
 // queuecore::Group: what the class adds to the C functions, and a dispatcher that sleeps.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // queuecore::History: duplicates and their originals, purges, moves and exceptions.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <map>

@@ -1,5 +1,5 @@
 // queuecore::History: values of all kinds, and what happens to them.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <memory>

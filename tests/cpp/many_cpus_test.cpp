@@ -3,7 +3,7 @@
 // One thread plays all CPUs. After each call, the tracker's memory is compared with a copy. A line that has changed, and that
 // another CPU changed last, is a transfer. Reads are not seen, and neither is a lock that a call takes and releases.
 #include "../harness/sample.hpp"
-#include "../played_cpus.h"
+#include "../harness/played_cpus.h"
 #include <queuecore.hpp>
 
 #include <array>

@@ -1,6 +1,6 @@
 // The gauge of skipped messages through the C++ classes, and the manual's advice on finding and repairing a loss.
 // tests/group/missing.rs checks what the gauge counts.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 #include <queuecore/shared_group.hpp>
 
 #include <future>

@@ -1,7 +1,7 @@
 // Seeded calls of an owning group against a simple model, also from inside consumers, with stores and allocations that fail.
 #include "../harness/dice.hpp"
 #include "../harness/sample.hpp"
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 #include <array>
 #include <cstddef>

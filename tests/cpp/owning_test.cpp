@@ -1,5 +1,5 @@
 // queuecore::owning::Group: each promise of its headers.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 #include <future>
 

@@ -1,5 +1,5 @@
 // Which pull gets the exception of a read-ahead, in the raw and the owning group.
-#include "../check.h"
+#include "../harness/check.h"
 #include "../harness/page.hpp"
 #include <queuecore/owning.hpp>
 

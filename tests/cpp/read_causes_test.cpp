@@ -1,5 +1,5 @@
 // The causes of reads, through the C++ classes. tests/group/read_causes.rs checks which cause a read gets.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 #include <queuecore/shared_group.hpp>
 
 #include <future>

@@ -1,5 +1,5 @@
 // What C++ programs see of a queue that waits for its turn at the read limit. tests/group/read_limit.rs has the rules.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 namespace {
 

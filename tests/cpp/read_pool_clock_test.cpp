@@ -6,7 +6,7 @@
 #include <cstddef> // defines the macro
 #undef _GLIBCXX_USE_PTHREAD_COND_CLOCKWAIT
 
-#include "../owning/pool_host.hpp"
+#include "../harness/pool_host.hpp"
 
 #include <ctime>
 #include <sys/syscall.h>

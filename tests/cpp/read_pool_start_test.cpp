@@ -1,6 +1,6 @@
 // qc_read_pool_create() when the system refuses a thread. The test replaces two pthread functions, which requires dynamic
 // linking, so it is not among the C tests that also run with the static library.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 
 #include <cerrno>

@@ -1,5 +1,5 @@
-// The promises of owning::ReadPool, one by one. tests/tsan/read_pool.cpp combines the faults at random.
-#include "../owning/pool_host.hpp"
+// The promises of owning::ReadPool, one by one. tests/cpp_threads/read_pool.cpp combines the faults at random.
+#include "../harness/pool_host.hpp"
 
 #include <array>
 

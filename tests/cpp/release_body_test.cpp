@@ -1,5 +1,5 @@
 // What the manual promises about release_body() and sent() in the owning group. owning_random_test.cpp combines them with all other calls.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 namespace {
 

@@ -1,5 +1,5 @@
-// queuecore::owning::SharedGroup: each promise of its header. tests/tsan has it under load.
-#include "../owning/host.hpp"
+// queuecore::owning::SharedGroup: each promise of its header. tests/cpp_threads has it under load.
+#include "../harness/owning_host.hpp"
 #include <queuecore/shared_group.hpp>
 
 #include <fstream>

@@ -1,5 +1,5 @@
 // One call of stats() tells why a queue stands still.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <thread>

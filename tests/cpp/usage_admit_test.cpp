@@ -1,5 +1,5 @@
 // queuecore::Usage: a request of any size is admitted while a byte is free.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <array>

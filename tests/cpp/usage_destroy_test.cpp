@@ -1,5 +1,5 @@
 // A callback destroys a tracker in the middle of a call. No notify follows, and neither bytes nor memory stay behind.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 
 #include <chrono>

@@ -1,5 +1,5 @@
 // queuecore::Usage: reservations that give themselves back, moves, and host code that uses the tracker which runs it.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 using namespace std::chrono_literals;

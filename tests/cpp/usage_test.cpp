@@ -1,5 +1,5 @@
 // queuecore::Usage: return values instead of exceptions, and callbacks.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <memory>

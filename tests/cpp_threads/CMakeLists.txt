@@ -16,9 +16,10 @@ add_library(doctest_main STATIC ../harness/doctest_main.cpp)
 target_compile_options(doctest_main PRIVATE -O0)
 link_libraries(doctest_main)
 
-# Optimizing the fault tests of the examples would take longer than it saves.
-file(GLOB example_tests ../examples/threads_test.cpp ../examples/broker_test.cpp ../examples/fan_out_test.cpp
-     ../examples/integration_test.cpp)
+# The examples' multithreaded tests run here too. Optimizing them would take longer than it saves.
+foreach(example threads broker fan_out integration)
+  list(APPEND example_tests ../../examples/${example}/tests/${example}_test.cpp)
+endforeach()
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cpp ../c/read_pool*.c)

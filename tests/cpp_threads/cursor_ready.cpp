@@ -1,5 +1,5 @@
 // Queues on several threads wait for each other's memory. Their on_ready takes the lock that guards the cursor.
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.hpp>
 
 #include <condition_variable>

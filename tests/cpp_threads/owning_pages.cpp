@@ -1,5 +1,5 @@
 // Deferred pages end on other threads, while the group's thread falls asleep or destroys the group. Only the signal wakes it.
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 
 #include <condition_variable>
 #include <thread>

@@ -3,7 +3,7 @@
 // worker, but not the thread schedule.
 #include "../harness/dice.hpp"
 #include "../harness/seeds.hpp"
-#include "../owning/pool_host.hpp"
+#include "../harness/pool_host.hpp"
 #include <queuecore/shared_group.hpp>
 
 #include <deque>

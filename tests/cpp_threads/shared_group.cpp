@@ -2,7 +2,7 @@
 // sequence that its consumer gets next. Runs without faults have no tick, so a lost wake-up hangs them.
 #include "../../examples/event_loop.hpp"
 #include "../harness/dice.hpp"
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 #include <queuecore/shared_group.hpp>
 
 using example::EventLoop;

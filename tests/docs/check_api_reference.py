@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""check.py DIRECTORY: checks a generated API reference, such as target/docs, against the sources in this repository."""
+"""check_api_reference.py DIRECTORY: checks a generated API reference, such as target/docs, against the sources."""
 
 import html
 import os

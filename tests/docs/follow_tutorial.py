@@ -13,9 +13,11 @@ import sys
 import tempfile
 from pathlib import Path
 
+ROOT = Path(__file__).resolve().parents[2]
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(ROOT / "scripts"))
 from check_docs import BLOCK
 
-ROOT = Path(__file__).resolve().parent.parent
 # Give the tutorial's crate its own build directory, or Cargo would overwrite our library with one that lacks the C API.
 PRELUDE = 'cargo() { CARGO_TARGET_DIR=$PWD/target CARGO_BUILD_BUILD_DIR=$PWD/target command cargo "$@"; }\n'
 # Clear the variables that a packager may have set, because they would redirect the tutorial's `make install`.

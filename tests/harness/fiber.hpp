@@ -3,7 +3,7 @@
 #ifndef QUEUECORE_TESTS_HARNESS_FIBER_HPP
 #define QUEUECORE_TESTS_HARNESS_FIBER_HPP
 
-#include "../check.h"
+#include "check.h"
 
 #include <functional>
 #include <sys/mman.h>

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_HARNESS_MISSING_HPP
 #define QUEUECORE_TESTS_HARNESS_MISSING_HPP
 
-#include "../check.h"
+#include "check.h"
 #include <queuecore.h>
 
 // Some suites are also compiled against, or run with, releases that lack this function.

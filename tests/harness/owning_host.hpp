@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_OWNING_HOST_HPP
 #define QUEUECORE_TESTS_OWNING_HOST_HPP
 
-#include "../check.h"
+#include "check.h"
 #include <queuecore/owning.hpp>
 
 #include <set>

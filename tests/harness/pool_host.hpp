@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_OWNING_POOL_HOST_HPP
 #define QUEUECORE_TESTS_OWNING_POOL_HOST_HPP
 
-#include "host.hpp"
+#include "owning_host.hpp"
 #include <queuecore/read_pool.hpp>
 
 using queuecore::owning::ReadPool;

@@ -4,7 +4,7 @@
 Each `+` starts a new list of targets, called a lane. Lanes run in parallel, and the targets of one lane run in order,
 so targets that write to the same build directory belong in the same lane. A failure does not stop the other targets.
 
-The test counts are parsed from the output of cargo, ctest, unittest, count_java_tests.py and `pass` in common.sh.
+The test counts are parsed from the output of cargo, ctest, unittest, java/count_tests.py and `pass` in scripts/common.sh.
 If SUITE_RESULTS names a file, the results accumulate there, and the table includes those of earlier runs.
 """
 

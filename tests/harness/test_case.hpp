@@ -12,7 +12,7 @@
 // The sanitizers' signal handlers print better reports.
 #define DOCTEST_CONFIG_NO_POSIX_SIGNALS
 
-#include "../check.h"
+#include "check.h"
 
 #include <doctest/doctest.h>
 #include <string>

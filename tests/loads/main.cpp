@@ -1,4 +1,4 @@
-// Plays brokers with groups in simulated time, and prints one line for each seed. scripts/test-loads.sh runs it.
+// Plays brokers with groups in simulated time, and prints one line for each seed. tests/loads/run.sh runs it.
 #include "../harness/suites.hpp"
 #include "idle_queues.hpp"
 #include "lent_shares.hpp"

@@ -1,6 +1,6 @@
 // Prints the store reads of both policies and of two hand-written pagers, for `make bench-paging`. Time is simulated, so
 // each run gives the same counts. LOADS sets the number of seeded workloads.
-#include "../../cpp-example/median.hpp"
+#include "../harness/median.hpp"
 #include "case.hpp"
 #include "paging_workloads.hpp"
 #include "simple_pager.hpp"

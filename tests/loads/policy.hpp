@@ -1,4 +1,4 @@
-// The paging policy that a suite runs with. scripts/test-loads.sh sets the variable for a suite whose name has +weighted.
+// The paging policy that a suite runs with. tests/loads/run.sh sets the variable for a suite whose name has +weighted.
 #ifndef QUEUECORE_TESTS_LOADS_POLICY_HPP
 #define QUEUECORE_TESTS_LOADS_POLICY_HPP
 

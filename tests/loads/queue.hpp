@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_QUEUE_HPP
 #define QUEUECORE_TESTS_LOADS_QUEUE_HPP
 
-#include "../check.h"
+#include "../harness/check.h"
 #include "../harness/dice.hpp"
 #include "../harness/page.hpp"
 #include "schedule.hpp"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# test-loads.sh [SUITE...]: runs the simulated broker workloads in tests/loads. Run `make build` first. The consumer
-# suites replay some seeds with release 0.2.4 as a baseline, because its idle queues did not lend their fair shares.
+# run.sh [SUITE...]: runs the simulated broker workloads in this directory. The consumer suites replay some seeds with
+# release 0.2.4 as a baseline, because its idle queues did not lend their fair shares.
 # SUITE+ahead enables read-ahead in every queue, and SUITE+weighted enables weighted quotas. These names stand for
 # several suites: `without_ahead` (most suites, without read-ahead), `producers` (all producer suites), `all_ahead` (100
 # seeds of most suites, with read-ahead), `sample` (what CI runs) and `both_policies` (every suite with equal and with
@@ -11,8 +11,11 @@
 # LIBRARY is the path of a libqueuecore.so to test instead of the current build.
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 source scripts/common.sh
+scripts/install-deps.sh cpp python doctest
+[[ -n $library ]] || make build
+first_with_groups=4c9e2a2 # the commit of release 0.2.4
 library=${library:-$target/release/libqueuecore.so}
 (($#)) || set -- both_policies weighted_quotas restarts paging
 folder=$target/loads
@@ -30,6 +33,18 @@ build() {
 }
 
 run() { LD_LIBRARY_PATH=${library%/*} "$with_timeout" "$folder/$1" "${@:2}"; }
+
+# play_seeds FILE COUNT COMMAND...: runs a simulation for the random seeds 0 to COUNT - 1, split over two processes, and
+# writes the output to FILE in seed order. COMMAND receives a first seed and a count as its last arguments.
+play_seeds() {
+    local file=$1 count=$2 half=$(($2 / 2)) status=0
+    "$with_timeout" "${@:3}" 0 $half >"$file" &
+    "$with_timeout" "${@:3}" $half $((count - half)) >"$file.rest" || status=$?
+    wait $! || status=$?
+    cat "$file.rest" >>"$file"
+    rm "$file.rest"
+    return $status
+}
 
 # play SUITE COUNT: runs COUNT random workloads of SUITE, and writes the results to SUITE-today.txt.
 play() {
@@ -63,10 +78,6 @@ run_suite() {
             build "$1"
             run "$1"
             ;;
-        fan_out)
-            build fan_out
-            run fan_out 0 "${LOADS:-300}"
-            ;;
         reservations) judge_producers "$1" "${LOADS:-700}" ;;
         admissions | beside_caches | standing_notices) judge_producers "$1" "${LOADS:-300}" ;;
         stalls | slow_disk) judge_producers "$1" 300 ;;
@@ -88,7 +99,7 @@ run_suites() {
             all_ahead) LOADS=${LOADS:-100} run_suites {plain,reserved,mixed_sizes,short_pages,two_groups,producers,seeded_read_causes}+ahead ;;
             both_policies) run_suites {without_ahead,all_ahead}{,+weighted} ;;
             sample) run_suites without_ahead {two_groups,cases,release_body,rejections,shared_sockets}+weighted weighted_quotas restarts ;;
-            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers "${single_loads[@]}" fan_out ;;
+            without_ahead) run_suites plain reserved mixed_sizes short_pages two_groups all_wake batches slow_consumers producers "${single_loads[@]}" ;;
             producers) run_suites cases beside_caches standing_notices reservations admissions stalls slow_disk idle_queues ;;
             *) run_suite "$name" ;;
         esac

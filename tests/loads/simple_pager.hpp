@@ -6,7 +6,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_SIMPLE_PAGER_HPP
 #define QUEUECORE_TESTS_LOADS_SIMPLE_PAGER_HPP
 
-#include "../check.h"
+#include "../harness/check.h"
 #include "../harness/simulated_clock.hpp"
 #include "../harness/units.hpp"
 #include <queuecore.hpp>

@@ -1,7 +1,7 @@
 // Steps that the manual asks of a host. Each load runs without its step and with it, on the owning group.
 #include "../harness/dice.hpp"
 #include "../harness/test_case.hpp"
-#include "../owning/host.hpp"
+#include "../harness/owning_host.hpp"
 #include "policy.hpp"
 #include "schedule.hpp"
 

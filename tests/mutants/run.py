@@ -2,8 +2,6 @@
 """run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which test notices it.
 The changes of the other files follow, which loads or specific tests must notice: a digest would not show that anybody
 is worse off.
-
-It needs the program that `make test-trace` builds.
 """
 import os
 import re
@@ -25,9 +23,9 @@ QUICK_TESTS = {
     "tests/group": "timeout 600 cargo test --locked --quiet --test group",
     "unit tests": "timeout 600 cargo test --locked --quiet --lib group::",
 }
-LOADS = {"tests/loads": "LIBRARY=target/debug/libqueuecore.so LOADS=50 scripts/test-loads.sh producers"}
-READ_AHEAD_LOADS = {"read-ahead": "LIBRARY=target/debug/libqueuecore.so scripts/test-loads.sh read_ahead"}
-WEIGHTED_LOADS = {"weights": "LIBRARY=target/debug/libqueuecore.so LOADS=5 scripts/test-loads.sh weighted_quotas"}
+LOADS = {"tests/loads": "LIBRARY=target/debug/libqueuecore.so LOADS=50 tests/loads/run.sh producers"}
+READ_AHEAD_LOADS = {"read-ahead": "LIBRARY=target/debug/libqueuecore.so tests/loads/run.sh read_ahead"}
+WEIGHTED_LOADS = {"weights": "LIBRARY=target/debug/libqueuecore.so LOADS=5 tests/loads/run.sh weighted_quotas"}
 RECLAIM_TESTS = {
     "tests/c": "gcc -Iinclude tests/c/reclaim_test.c target/debug/libqueuecore.so -o target/reclaim"
     " && LD_LIBRARY_PATH=target/debug timeout 60 target/reclaim",
@@ -96,6 +94,9 @@ def main() -> int:
         if not line.startswith("#")
     ]
     numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
+    subprocess.run([TOP / "scripts/install-deps.sh", "doctest", "mutants"], check=True)
+    # This builds the program that replays the digests.
+    subprocess.run([TOP / "tests/trace/run.sh", "check"], env={**os.environ, "PARTS": "groups"}, check=True)
     # With new times, or Cargo would keep the last mutant's library.
     ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
     shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)

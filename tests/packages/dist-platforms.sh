@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Checks the libraries in dist/ for musl, macOS and Windows. The musl libraries run with Debian's musl (under QEMU for
-# aarch64). The macOS and Windows libraries are only inspected here; test-wine.sh runs the Windows library.
+# aarch64). The macOS and Windows libraries are only inspected here; tests/platforms/wine.sh runs the Windows library.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-source scripts/common.sh
+cd "$(dirname "$0")/../.."
+source tests/packages/common.sh
 dist=$PWD/dist
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -15,7 +15,7 @@ for module in queuecore queuecore-activemq; do
     mkdir "$scratch/$module"
     env --chdir="$scratch/$module" jar xf "$(jar_of $module)" native META-INF
 done
-javac -cp "$(jar_of queuecore)" -d "$scratch/classes" tests/dist/ChosenLibrary.java
+javac -cp "$(jar_of queuecore)" -d "$scratch/classes" tests/packages/ChosenLibrary.java
 # chosen_library MODULE OS.NAME OS.ARCH JVM_EXECUTABLE: prints which native library MODULE's jar would load, or "none".
 chosen_library() { "$with_timeout" java -cp "$(jar_of "$1"):$scratch/classes" org.queuecore.ChosenLibrary "${@:2}"; }
 
@@ -30,7 +30,7 @@ unpack_musl() {
     dpkg-deb --extract "$2"/musl_*.deb "$2"
 }
 musl_cc() { quietly cargo-zigbuild zig cc -- -target "$machine-linux-musl" -dynamic -std=gnu99 -O1 -I"$prefix/include" "$@" -o "$program"; }
-# on_musl: runs $program with musl's loader. Without GLIBC_TUNABLES, tests/played_cpus.h would set that variable and
+# on_musl: runs $program with musl's loader. Without GLIBC_TUNABLES, tests/harness/played_cpus.h would set that variable and
 # re-execute the program, bypassing the loader.
 on_musl() { GLIBC_TUNABLES=glibc.pthread.rseq=0 "$with_timeout" "${emulator[@]}" "$loader" --library-path "$prefix/lib" "$program" "$@"; }
 
@@ -60,7 +60,7 @@ for machine in x86_64 aarch64; do
     on_musl
     pass "musl on $machine, static library"
 
-    musl_cc tests/dist/load_jni.c
+    musl_cc tests/packages/load_jni.c
     for module in queuecore queuecore-activemq; do
         library=$(chosen_library $module Linux $os_arch "$program")
         [[ $library == /native/linux-musl-$machine/* ]]

@@ -3,8 +3,8 @@
 #
 # It needs root on Debian for x86-64. It downloads Conan, and a small Debian system in which it installs packages.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-source scripts/common.sh
+cd "$(dirname "$0")/../.."
+source tests/packages/common.sh
 dist=$PWD/dist
 [[ -d $dist/maven ]] || { echo "There are no packages. Run 'make dist' first." >&2 && exit 1; }
 [[ $(id -u) == 0 ]] || { echo "This test needs root, for debootstrap and chroot." >&2 && exit 1; }
@@ -18,7 +18,7 @@ if ! command -v conan >/dev/null; then
     "$target/tools/bin/pip" install --quiet conan
 fi
 
-# tests/played_cpus.h would restart the program to set this, which an emulated program cannot do.
+# tests/harness/played_cpus.h would restart the program to set this, which an emulated program cannot do.
 on_aarch64=(qemu-aarch64-static -L /usr/aarch64-linux-gnu -E GLIBC_TUNABLES=glibc.pthread.rseq=0)
 
 # check_platform LIBRARY MACHINE
@@ -36,7 +36,7 @@ pass "SHA256SUMS has the sum of each file"
 mkdir "$scratch/reference"
 ln -s "$dist" "$scratch/reference/dist"
 page_script 'API reference' | quietly env --chdir="$scratch/reference" sh
-quietly "$with_timeout" scripts/api-reference/check.py "$scratch/reference/queuecore-$version-docs"
+quietly "$with_timeout" tests/docs/check_api_reference.py "$scratch/reference/queuecore-$version-docs"
 pass "the API reference works in any directory"
 
 # --- The libraries for glibc in the archives and the jars

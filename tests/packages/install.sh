@@ -2,8 +2,10 @@
 # Tests each way to install from source in docs/packages.md, by running the documented commands and using the result.
 # With --installed-only, the script tests only `make install`, and skips the methods that rebuild the library.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-source scripts/common.sh
+cd "$(dirname "$0")/../.."
+source tests/packages/common.sh
+scripts/install-deps.sh cpp install
+make build
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
@@ -63,7 +65,7 @@ pass "hosts in C and C++11"
 [[ ${1:-} != --installed-only ]] || exit 0
 
 # With an empty Maven repository, earlier installations cannot satisfy the dependency, and ~/.m2 stays unchanged.
-scripts/install-deps.sh java
+scripts/install-deps.sh demo java
 scripts/require-jdk.sh 11 mvn java
 repository=-Dmaven.repo.local=$scratch/m2
 quietly bash -c "$(page_lines 'Local Maven repository' sh) ${repository@Q}"

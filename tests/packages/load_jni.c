@@ -1,5 +1,5 @@
 /* load_jni LIBRARY: loads Java's native library as a JVM does, and counts with it. For platforms without a JVM at hand. */
-#include "../check.h"
+#include "../harness/check.h"
 #include <dlfcn.h>
 #include <pthread.h>
 #include <stdint.h>

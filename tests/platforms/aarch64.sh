@@ -2,8 +2,9 @@
 # Builds the library for aarch64, and checks under QEMU that the memory tracker rarely makes the getcpu system call.
 # Like musl and glibc before 2.35, QEMU lacks restartable sequences (rseq). Set LIBRARY to test a prebuilt library.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 source scripts/common.sh
+scripts/install-deps.sh aarch64
 triple=aarch64-unknown-linux-gnu
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -15,7 +16,7 @@ if [[ ! -v LIBRARY ]]; then
     LIBRARY=$target/aarch64/$triple/release/libqueuecore.so
 fi
 cp "$LIBRARY" "$scratch/$(soname "$LIBRARY")"
-aarch64-linux-gnu-gcc -std=gnu99 -O1 -Wall -Wextra -Werror -Iinclude tests/dist/cpu_lookups.c "$LIBRARY" -pthread -o "$scratch/program"
+aarch64-linux-gnu-gcc -std=gnu99 -O1 -Wall -Wextra -Werror -Iinclude tests/platforms/cpu_lookups.c "$LIBRARY" -pthread -o "$scratch/program"
 
 for workload in reserve admit refused contended; do
     for levels in 1 3 30; do

@@ -1,4 +1,4 @@
-// Rust's standard library imports ProcessPrng, which Wine 8 lacks. scripts/test-wine.sh adds this library to its Wine prefix.
+// Rust's standard library imports ProcessPrng, which Wine 8 lacks. wine.sh adds this library to its Wine prefix.
 // It needs no header of Windows, so that clang-tidy can check it on Linux.
 #include <stddef.h>
 #include <stdint.h>

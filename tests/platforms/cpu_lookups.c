@@ -1,10 +1,10 @@
 // cpu_lookups WORKLOAD LEVELS: makes tracker calls in a tree of that depth, and prints their number. It lets
-// scripts/test-aarch64.sh count the system calls that find the current CPU.
+// aarch64.sh count the system calls that find the current CPU.
 //
 // The emulator has no control over which host CPU runs a thread, so sched_getcpu() makes the real system call, but
 // returns a simulated number.
 #define _GNU_SOURCE // NOLINT(bugprone-reserved-identifier)
-#include "../check.h"
+#include "../harness/check.h"
 
 #include <pthread.h>
 #include <queuecore.h>

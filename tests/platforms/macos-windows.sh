@@ -2,8 +2,9 @@
 # Checks the support for macOS and Windows as far as possible on Linux, without running code on either system. The
 # script downloads Rust's standard library for both targets with rustup.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 source scripts/common.sh
+scripts/install-deps.sh cpp java
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 

@@ -2,7 +2,7 @@
 # Runs the tests of the Java memory tracker under Wine, with the jar from `make dist` and a JDK for Windows on x86-64.
 # WINDOWS_JDK is the directory of that JDK. If the variable is unset, micromamba downloads JDK 17 from conda-forge.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 source scripts/common.sh
 jar=$PWD/dist/maven/org/queuecore/queuecore/$version/queuecore-$version.jar
 folder=$target/wine
@@ -23,7 +23,7 @@ mkdir -p "$WINEPREFIX"
 quietly wine wineboot --init
 random_library=$WINEPREFIX/drive_c/windows/system32/bcryptprimitives.dll
 [[ -f $random_library ]] ||
-    quietly python3 -m ziglang cc -target x86_64-windows-gnu -shared tests/wine/bcryptprimitives.c -ladvapi32 -o "$random_library"
+    quietly python3 -m ziglang cc -target x86_64-windows-gnu -shared tests/platforms/bcryptprimitives.c -ladvapi32 -o "$random_library"
 
 quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$folder" -Dmdep.stripVersion \
     -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4

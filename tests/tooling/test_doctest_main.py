@@ -77,15 +77,16 @@ class DoctestMainTest(unittest.TestCase):
         self.assertEqual(self.run_program("hangs", "--timeout=1").returncode, -signal.SIGALRM)
 
     def test_every_file_with_tests_is_part_of_a_program_that_runs(self) -> None:
-        # The scripts and CMake find the programs in these directories by themselves.
-        programs = "tests/{examples,tsan}/*.cpp $(grep -l '^TEST_CASE' tests/loads/*.cpp) tests/monitoring/brokers.cpp"
+        # The runners and CMake find the programs with these patterns by themselves.
+        programs = ("examples/{.,*}/tests/*_test.cpp tests/cpp_threads/*.cpp $(grep -l '^TEST_CASE' tests/loads/*.cpp)"
+                    " examples/prometheus/tests/brokers.cpp")
         compiled = {os.path.normpath(path) for path in shell(f"gcc -MM -MG -nostdinc -I. {programs}").split()}
-        with_tests = set(shell(r"grep -rlE --include='*.[ch]pp' '^\s*(DOCTEST_)?TEST_CASE' tests").split())
+        with_tests = set(shell(r"grep -rlE --include='*.[ch]pp' '^\s*(DOCTEST_)?TEST_CASE' tests examples bindings cpp-example").split())
         self.assertEqual(with_tests - compiled, set())
 
     def test_no_test_is_written_as_a_function_that_nobody_calls(self) -> None:
         # The compiler reports only those that are static or in an anonymous namespace, and not inline.
-        code = shell("cat tests/{examples,loads,monitoring,tsan}/*.[ch]pp")
+        code = shell("cat tests/{loads,cpp_threads}/*.[ch]pp examples/{.,*}/tests/*.[ch]pp")
         functions = re.findall(r"^(?:inline )?(?:void|Result) (\w+)\(\) \{", code, re.MULTILINE)
         self.assertNotEqual(functions, [])
         self.assertEqual([name for name in functions if len(re.findall(rf"\b{name}\b", code)) == 1], [])

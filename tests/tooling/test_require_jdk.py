@@ -21,7 +21,7 @@ def run(command: str, maven_jdk: str, path_jdk: str) -> tuple[int, str]:
         for name, body in programs.items():
             Path(directory, name).write_text(f"#!/bin/sh\n{body}\n")
             Path(directory, name).chmod(0o755)
-        result = subprocess.run(f"scripts/{command}".split(), cwd=ROOT, capture_output=True, text=True, timeout=60,
+        result = subprocess.run(command.split(), cwd=ROOT, capture_output=True, text=True, timeout=60,
                                 env={"PATH": f"{directory}:{os.environ['PATH']}"}, check=False)
     return result.returncode, result.stderr
 
@@ -29,10 +29,10 @@ def run(command: str, maven_jdk: str, path_jdk: str) -> tuple[int, str]:
 class RequireJdkTest(unittest.TestCase):
     def test_an_old_jdk_stops_the_build_with_one_line(self) -> None:
         for command, maven_jdk, path_jdk, expected in [
-            ("build-java.sh", "1.8.0_452", "17.0.15", "JDK 11 or later .* mvn uses JDK 8.*JAVA_HOME"),
-            ("check-activemq.sh", "11.0.27", "17.0.15", "JDK 17 or later .* mvn uses JDK 11.*JAVA_HOME"),
-            ("bench-java.sh", "17.0.15", "11.0.27", "JDK 17 or later .* javac uses JDK 11.*PATH"),
-            ("require-jdk.sh 11 java", "17.0.15", "1.8.0_452", "JDK 11 or later .* java uses JDK 8.*PATH"),
+            ("scripts/build-java.sh", "1.8.0_452", "17.0.15", "JDK 11 or later .* mvn uses JDK 8.*JAVA_HOME"),
+            ("java/check-activemq/run.sh", "11.0.27", "17.0.15", "JDK 17 or later .* mvn uses JDK 11.*JAVA_HOME"),
+            ("java/bench/run.sh", "17.0.15", "11.0.27", "JDK 17 or later .* javac uses JDK 11.*PATH"),
+            ("scripts/require-jdk.sh 11 java", "17.0.15", "1.8.0_452", "JDK 11 or later .* java uses JDK 8.*PATH"),
         ]:
             with self.subTest(command):
                 status, errors = run(command, maven_jdk, path_jdk)
@@ -42,4 +42,4 @@ class RequireJdkTest(unittest.TestCase):
     def test_a_usable_jdk_for_maven_is_not_rejected(self) -> None:
         for maven_jdk in ["11.0.27", "25", "26-ea", "unknown"]:
             with self.subTest(maven_jdk):
-                self.assertEqual(run("build-java.sh", maven_jdk, "1.8.0_452"), (99, ""))
+                self.assertEqual(run("scripts/build-java.sh", maven_jdk, "1.8.0_452"), (99, ""))

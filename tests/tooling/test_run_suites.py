@@ -1,4 +1,4 @@
-"""The table at the end of `make test` and of CI must not hide a failure. These tests give scripts/run_suites.py their own Makefile."""
+"""The table at the end of `make test` and of CI must not hide a failure. These tests give tests/harness/run_suites.py their own Makefile."""
 
 import os
 import re
@@ -7,7 +7,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
-SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
+TOP = Path(__file__).resolve().parents[2]
 MAKEFILE = f"""
 cargo: ; @echo 'test result: FAILED. 5 passed; 2 failed; 1 ignored; 0 measured'; false
 crash: ; @echo 'test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured'; false
@@ -16,7 +16,7 @@ unittest: ; @echo 'Ran 7 tests in 0.1s' >&2; echo 'FAILED (failures=2, errors=1)
 skips: ; @echo 'Ran 3 tests in 0.1s'; echo 'OK (skipped=2)'
 mixed: ; @echo 'Ran 9 tests in 0.1s'; echo 'FAILED (errors=1, skipped=2, expected failures=1, unexpected successes=1)'; false
 subtests: ; @echo 'Ran 1 test in 0.1s'; echo 'OK (skipped=3)'
-maven: ; @'{SCRIPTS}/count_java_tests.py' report.xml truncated.xml; false
+maven: ; @'{TOP}/java/count_tests.py' report.xml truncated.xml; false
 script: ; @echo 'ok  one'; echo 'SKIPPED: another'
 word := default
 overridden: ; @test $(word) = other && echo 'ok  one'
@@ -39,7 +39,7 @@ class RunSuitesTest(unittest.TestCase):
 
     def check(self, targets: str, status: int, table: list[str], **variables: str) -> None:
         """Every row of the table must have two durations, which the expected rows leave out."""
-        run = subprocess.run([SCRIPTS / "run_suites.py", *targets.split()], cwd=self.directory, env={**os.environ, **variables},
+        run = subprocess.run([TOP / "tests/harness/run_suites.py", *targets.split()], cwd=self.directory, env={**os.environ, **variables},
                              capture_output=True, text=True, check=False)
         _header, *rows, last_line = run.stdout.rpartition("\n\n")[2].splitlines()
         durations = r" +\d+ s +\d+ s *"

@@ -1,4 +1,4 @@
-"""scripts/with-timeout.sh must turn a hang into a failure, and leave no process behind that keeps the suite's output open."""
+"""tests/harness/with-timeout.sh must turn a hang into a failure, and leave no process behind that keeps the suite's output open."""
 
 import os
 import signal
@@ -6,7 +6,7 @@ import subprocess
 import unittest
 from pathlib import Path
 
-SCRIPT = Path(__file__).resolve().parents[2] / "scripts/with-timeout.sh"
+SCRIPT = Path(__file__).resolve().parents[2] / "tests/harness/with-timeout.sh"
 HANGS_IN_A_CHILD = "sleep 600 & echo started; wait"
 
 

@@ -13,7 +13,7 @@ class Dispatcher {
     Dispatcher(World& world, qc_usage* parent) : world_(world) {
         CHECK_EQUAL(qc_group_create(parent, nullptr, &group_), QC_OK);
         set_signal();
-        if (world_.has_recommended_calls()) set_max_reads();
+        if (world_.has_tuning_calls()) set_max_reads();
         if (world_.has_weighted_groups() && !world_.dice.one_in(5))
             CHECK_EQUAL(qc_group_set_policy(group_, QC_POLICY_WEIGHTED_QUOTAS), QC_OK);
         if (reclaims_) CHECK_EQUAL(qc_group_set_reclaim_percent(group_, world_.dice.pick({0, 20, 50, 50, 50, 90})), QC_OK);
@@ -51,7 +51,7 @@ class Dispatcher {
     // Changes the read limit, or makes one of the newer calls at a queue.
     void change_setup() {
         if (queues_.empty() || world_.dice.one_in(4)) return set_max_reads();
-        queues_[world_.dice.below(queues_.size())]->disturb_with_recommended_calls();
+        queues_[world_.dice.below(queues_.size())]->disturb_with_tuning_calls();
     }
 
     // Gives each queue its step, and ticks.
@@ -115,7 +115,7 @@ class Dispatcher {
                                     {"waiting", stats.waiting},
                                     {"evicted", stats.evicted},
                                     {"evicted_bytes", stats.evicted_bytes}});
-        if (!world_.has_recommended_calls()) return;
+        if (!world_.has_tuning_calls()) return;
         std::uint64_t queued_reads = 0;
         CHECK_EQUAL(qc_group_get_queued_reads(group_, &queued_reads), QC_OK);
         world_.events.add("read line", {{"queued_reads", queued_reads}});

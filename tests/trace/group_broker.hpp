@@ -47,7 +47,7 @@ class GroupBroker {
         if (plan_.crowd != Crowd::none && world_.tick == 10) squeeze_crowd();
         if (dice_.one_in(plan_.ticks_between_changes)) any_dispatcher().disturb_any_queue();
         if (dice_.one_in(plan_.ticks_between_changes)) reconfigure();
-        if (world_.has_recommended_calls() && dice_.one_in(plan_.ticks_between_changes)) any_dispatcher().change_setup();
+        if (world_.has_tuning_calls() && dice_.one_in(plan_.ticks_between_changes)) any_dispatcher().change_setup();
         if (neighbour_) neighbour_->step();
         for (Requester& requester : requesters_) {
             requester.step();

@@ -18,7 +18,7 @@ class GroupQueue {
         CHECK_EQUAL(qc_group_add_queue(group_, &functions, &habits_.options, &id_, &usage_), QC_OK);
         requesters_.emplace_back(world_, usage_, usual_limit(), habits_.requests);
         if (habits_.requests.asks != Asks::never && dice_.one_in(3)) add_requester();
-        if (world_.has_recommended_calls()) {
+        if (world_.has_tuning_calls()) {
             change_socket();
             set_read_ahead();
         }
@@ -62,8 +62,8 @@ class GroupQueue {
         show_stats();
     }
 
-    // The same, with the calls that only brokers with the recommended setup make.
-    void disturb_with_recommended_calls() {
+    // The same, with the calls that only tuned brokers make.
+    void disturb_with_tuning_calls() {
         const auto action = dice_.pick(
             {&GroupQueue::change_socket, &GroupQueue::set_read_ahead, &GroupQueue::put_back, &GroupQueue::requeue_all, &GroupQueue::take});
         (this->*action)();

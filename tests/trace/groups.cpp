@@ -1,4 +1,4 @@
-// The trace of groups, for scripts/trace.sh.
+// The trace of groups, for tests/trace/run.sh.
 #include "group_broker.hpp"
 #include "program.hpp"
 

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_TRACE_REQUEST_HPP
 #define QUEUECORE_TESTS_TRACE_REQUEST_HPP
 
-#include "../check.h"
+#include "../harness/check.h"
 #include "events.hpp"
 #include <queuecore.h>
 

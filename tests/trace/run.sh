@@ -1,30 +1,29 @@
 #!/usr/bin/env bash
 # Detects changes in the behaviour of cursors and groups. The script runs the deterministic broker simulations in
-# tests/trace, one per random seed, and compares digests of their events. Run `make build` first.
+# tests/trace, one per random seed, and compares digests of their events.
 #
-#   trace.sh check                       checks that the current library produces the digests recorded in tests/trace
-#   trace.sh update                      records new digests, after an intended change of behaviour
-#   trace.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD (a commit or a libqueuecore.so)
-#                                        and the current library. Runs COUNT seeds of each part (see PARTS), starting at
-#                                        offset FIRST, and skips the parts that call functions which OLD lacks
+#   run.sh check                       checks that the current library produces the digests recorded in tests/trace
+#   run.sh update                      records new digests, after an intended change of behaviour
+#   run.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD (a commit or a libqueuecore.so)
+#                                      and the current library. Runs COUNT seeds of each part (see PARTS), starting at
+#                                      offset FIRST, and skips the parts that call functions which OLD lacks
 #
 # Set LIBRARY to test another libqueuecore.so, such as the debug build of `cargo build`, which also checks invariants.
 # Set PARTS to run only some parts of the simulations:
 #   cursors      cursors without a group
 #   groups       groups with the default settings
-#   recommended  groups with equal quotas, a read limit, released bodies and read-ahead. Despite the name, the manual
-#                recommends weighted quotas and reclaiming instead
-#   weighted     like `recommended`, but most groups have weighted quotas
+#   tuned        groups with equal quotas, a read limit, released bodies and read-ahead
+#   weighted     like `tuned`, but most groups have weighted quotas
 #   reclaiming   like `weighted`, but most groups release sent bodies and expire unused credit automatically
 set -euo pipefail
 library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 old=${2:-}
 [[ ! -f $old ]] || old=$(realpath "$old")
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 source scripts/common.sh
 library=${library:-$target/release/libqueuecore.so}
 work=$target/trace
-read -r -a parts <<<"${PARTS:-cursors groups recommended weighted reclaiming}"
+read -r -a parts <<<"${PARTS:-cursors groups tuned weighted reclaiming}"
 
 refuse() { echo "$1" >&2 && exit 2; }
 
@@ -33,12 +32,12 @@ refuse() { echo "$1" >&2 && exit 2; }
 choose_part() {
     part=$1
     case $part in
-        cursors) program=cursors digests=digests.txt first_seed=0 pinned_seeds=500 newest_call=qc_cursor_create ;;
+        cursors) program=cursors digests=cursor_digests.txt first_seed=0 pinned_seeds=500 newest_call=qc_cursor_create ;;
         groups) program=groups digests=group_digests.txt first_seed=0 pinned_seeds=1200 newest_call=qc_group_create ;;
-        recommended) program=groups digests=recommended_digests.txt first_seed=1000000 pinned_seeds=400 newest_call=qc_group_release_body ;;
+        tuned) program=groups digests=tuned_digests.txt first_seed=1000000 pinned_seeds=400 newest_call=qc_group_release_body ;;
         weighted) program=groups digests=weighted_digests.txt first_seed=2000000 pinned_seeds=400 newest_call=qc_group_set_policy ;;
         reclaiming) program=groups digests=reclaiming_digests.txt first_seed=3000000 pinned_seeds=400 newest_call=qc_group_sent ;;
-        *) refuse "Unknown part '$part' in PARTS. Choose from cursors, groups, recommended, weighted and reclaiming" ;;
+        *) refuse "Unknown part '$part' in PARTS. Choose from cursors, groups, tuned, weighted and reclaiming" ;;
     esac
     digests=tests/trace/$digests
 }
@@ -67,12 +66,12 @@ fingerprint() { sha256sum "$digests" | cut -c 1-8; }
 
 first_seed_that_differs() { paste -d ' ' "$1" "$2" | awk '$2 "" != $4 "" { print $1; exit }'; }
 
-check() {
+check_digests() {
     play new digests "$first_seed" "$pinned_seeds" >"$work/new.txt"
     if ! cmp --quiet "$digests" "$work/new.txt"; then
         echo "The brokers of the part '$part' behave differently, first in seed $(first_seed_that_differs "$digests" "$work/new.txt")."
-        echo "To see the difference:      scripts/trace.sh compare $(git log -1 --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
-        echo "If the change is intended:  scripts/trace.sh update"
+        echo "To see the difference:      tests/trace/run.sh compare $(git log -1 --follow --diff-filter=AM --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
+        echo "If the change is intended:  tests/trace/run.sh update"
         exit 1
     fi
     if ! grep --quiet "$(fingerprint)" CHANGELOG.md; then
@@ -82,7 +81,7 @@ check() {
     pass "$pinned_seeds seeded brokers behave as pinned: $part"
 }
 
-update() {
+update_digests() {
     play new digests "$first_seed" "$pinned_seeds" >"$work/new.txt"
     cp "$work/new.txt" "$digests"
     echo "Say in CHANGELOG.md what users will notice, with the fingerprint of the digests of $part: $(fingerprint)"
@@ -121,10 +120,12 @@ compare() {
 
 case ${1:-}:$# in
     check:1 | update:1 | compare:[234]) ;;
-    *) sed -n '2,/^set /s/^# \?//p' scripts/trace.sh >&2 && exit 2 ;;
+    *) sed -n '2,/^set /s/^# \?//p' tests/trace/run.sh >&2 && exit 2 ;;
 esac
+scripts/install-deps.sh cpp
+[[ -n ${LIBRARY:-} ]] || make build
 for name in "${parts[@]}"; do
     choose_part "$name"
     build_program
-    if [[ $1 == compare ]]; then compare "${3:-0}" "${4:-$pinned_seeds}"; else "$1"; fi
+    if [[ $1 == compare ]]; then compare "${3:-0}" "${4:-$pinned_seeds}"; else "$1_digests"; fi
 done

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_TRACE_STATS_HPP
 #define QUEUECORE_TESTS_TRACE_STATS_HPP
 
-#include "../check.h"
+#include "../harness/check.h"
 #include "events.hpp"
 #include <queuecore.h>
 

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_TRACE_TRACKERS_HPP
 #define QUEUECORE_TESTS_TRACE_TRACKERS_HPP
 
-#include "../check.h"
+#include "../harness/check.h"
 #include <queuecore.h>
 
 #include <cstdint>

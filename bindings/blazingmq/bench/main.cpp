@@ -9,7 +9,7 @@
 //
 // patterns.hpp has the other ways in which the broker uses the map. The maps take turns, and the results
 // are medians.
-#include "../../cpp-example/median.hpp"
+#include "../../../tests/harness/median.hpp"
 #include "patterns.hpp"
 
 #include <array>

@@ -1,7 +1,7 @@
 // The two maps of the benchmark, behind the calls that the broker makes.
 #pragma once
 
-#include "../../cpp-example/history/blazingmq_map.hpp"
+#include "../../../cpp-example/history/blazingmq_map.hpp"
 
 #include <bmqc_orderedhashmapwithhistory.h>
 

@@ -1,6 +1,6 @@
 // The drop-in for BlazingMQ in the patterns of a broker: how often it allocates, what memory it keeps, and
 // times that are out of order.
-#include "../check.h"
+#include "../../../tests/harness/check.h"
 
 #include <bmqc_orderedhashmapwithhistory.h>
 

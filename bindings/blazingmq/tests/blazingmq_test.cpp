@@ -1,6 +1,6 @@
 // The drop-in for BlazingMQ's bmqc::OrderedHashMapWithHistory: what its users rely on, thousands of random operations
 // against a simple model, copies that throw, and allocators that run out of memory at every point.
-#include "../check.h"
+#include "../../../tests/harness/check.h"
 
 #include <bmqc_orderedhashmapwithhistory.h>
 

@@ -3,7 +3,7 @@
 #ifndef BENCH_BROKER_CLIENT_HPP
 #define BENCH_BROKER_CLIENT_HPP
 
-#include "../../examples/broker/broker.hpp"
+#include "../broker.hpp"
 #include "recording_store.hpp"
 
 /// Only the loop may use it, and it must outlive the broker.

@@ -1,7 +1,7 @@
 // Passes durable messages of 1 KiB through the reference broker, and prints their number. `benches/compare.sh broker`
 // counts its instructions, also with the broker of an earlier commit. Link with -lsqlite3.
-#include "../../examples/broker/broker.hpp"
-#include "../../examples/store/temporary_file.hpp"
+#include "../broker.hpp"
+#include "../../store/temporary_file.hpp"
 
 namespace example {} // 0.2.8 has none
 using namespace example;

@@ -1,7 +1,7 @@
 // bench-broker [TEXT]: measures the reference broker end to end, in all workloads or in those whose name contains TEXT.
 // A message counts once its delete has committed. The database is in $TMPDIR, which should be on a real disk.
 // ROUNDS sets how often each workload runs; the default is 5.
-#include "../../cpp-example/median.hpp"
+#include "../../../tests/harness/median.hpp"
 #include "run.hpp"
 #include "transients.hpp"
 

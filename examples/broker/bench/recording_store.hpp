@@ -2,7 +2,7 @@
 #ifndef BENCH_BROKER_RECORDING_STORE_HPP
 #define BENCH_BROKER_RECORDING_STORE_HPP
 
-#include "../../examples/store/message_store.hpp"
+#include "../../store/message_store.hpp"
 
 #include <atomic>
 #include <random>

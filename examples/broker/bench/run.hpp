@@ -2,7 +2,7 @@
 #ifndef BENCH_BROKER_RUN_HPP
 #define BENCH_BROKER_RUN_HPP
 
-#include "../../examples/store/temporary_file.hpp"
+#include "../../store/temporary_file.hpp"
 #include "client.hpp"
 
 #include <fcntl.h>

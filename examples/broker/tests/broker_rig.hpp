@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_RIG_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_RIG_HPP
 
-#include "../../examples/broker/broker.hpp"
+#include "../broker.hpp"
 #include "fixture.hpp"
 
 struct Rig : Fixture {

@@ -1,10 +1,10 @@
 // Kills the reference broker under load, and checks that no confirmed message is lost, reordered or stored twice.
 // KILLS sets how often; the default is 5. SIGKILL leaves the page cache intact, so this does not test a power failure.
 // Link with -lsqlite3 and doctest_main.cpp.
-#include "../../examples/broker/broker.hpp"
-#include "../../examples/store/temporary_file.hpp"
+#include "../broker.hpp"
+#include "../../store/temporary_file.hpp"
 #include "disk.hpp"
-#include "../harness/test_case.hpp"
+#include "../../../tests/harness/test_case.hpp"
 
 #include <csignal>
 #include <list>

@@ -2,12 +2,12 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_FIXTURE_HPP
 #define QUEUECORE_TESTS_EXAMPLES_FIXTURE_HPP
 
-#include "../../examples/event_loop.hpp"
-#include "../../examples/store/message_store.hpp"
-#include "../../examples/store/temporary_file.hpp"
-#include "../../examples/store/writer.hpp"
+#include "../../event_loop.hpp"
+#include "../../store/message_store.hpp"
+#include "../../store/temporary_file.hpp"
+#include "../../store/writer.hpp"
 #include "disk.hpp"
-#include "../harness/test_case.hpp"
+#include "../../../tests/harness/test_case.hpp"
 
 using namespace example;
 using namespace std::chrono_literals;

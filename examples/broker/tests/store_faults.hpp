@@ -4,7 +4,7 @@
 
 // broker_test.cpp and threads_test.cpp both include these tests, and each runs them against its own broker.
 #ifdef WITH_THREADS_RIG
-#include "threads_rig.hpp"
+#include "../../threads/tests/threads_rig.hpp"
 #else
 #include "broker_rig.hpp"
 #endif

@@ -1,10 +1,10 @@
-// Tests that group.c refuses the stores in which it would lose confirmed messages, and flags redeliveries after a crash.
-// It uses SQLite (sqlite3) through that file. Each broker runs in a process of its own, because a refusal ends it.
+// Tests that the C broker refuses the stores in which it would lose confirmed messages, and flags redeliveries after a crash.
+// It uses SQLite (sqlite3) through main.c. Each broker runs in a process of its own, because a refusal ends it.
 #define main example_main
-#include "../../examples/group.c" // NOLINT(bugprone-suspicious-include)
+#include "../main.c" // NOLINT(bugprone-suspicious-include)
 #undef main
 
-#include "../check.h"
+#include "../../../tests/harness/check.h"
 
 #include <sys/wait.h>
 

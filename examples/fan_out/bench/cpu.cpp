@@ -1,9 +1,9 @@
 // Measures the CPU time per delivery of the example broker, on all of its threads and including SQLite.
 // It alternates between 1,000 and 10,000 subscribers, whose sockets cost nothing.
-#include "../../cpp-example/median.hpp"
-#include "../../examples/fan_out/broker.hpp"
-#include "../../examples/store/temporary_file.hpp"
-#include "../../tests/check.h"
+#include "../../../tests/harness/median.hpp"
+#include "../broker.hpp"
+#include "../../store/temporary_file.hpp"
+#include "../../../tests/harness/check.h"
 
 #include <ctime>
 

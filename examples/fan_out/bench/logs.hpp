@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_BENCHES_FAN_OUT_LOGS_HPP
 #define QUEUECORE_BENCHES_FAN_OUT_LOGS_HPP
 
-#include "../../examples/fan_out/subscription.hpp"
+#include "../subscription.hpp"
 #include "queues.hpp"
 
 class Logs final : public Queues, fan_out::LogStore {

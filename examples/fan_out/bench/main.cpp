@@ -3,7 +3,7 @@
 //   bench-fan-out                               the named workloads, and seeds 1000 to 1049
 //   bench-fan-out seeds FIRST_SEED COUNT        the totals of other seeds
 //   bench-fan-out neighbours FIRST_SEED COUNT   the seeds in which ordinary queues suffer most from the log cache
-#include "../../tests/harness/seeds.hpp"
+#include "../../../tests/harness/seeds.hpp"
 #include "cases.hpp"
 #include "logs.hpp"
 #include "lru.hpp"

@@ -3,9 +3,9 @@
 #ifndef QUEUECORE_BENCHES_FAN_OUT_SIMULATION_HPP
 #define QUEUECORE_BENCHES_FAN_OUT_SIMULATION_HPP
 
-#include "../../examples/fan_out/topic_memory.hpp"
-#include "../../tests/check.h"
-#include "../../tests/harness/simulated_clock.hpp"
+#include "../topic_memory.hpp"
+#include "../../../tests/harness/check.h"
+#include "../../../tests/harness/simulated_clock.hpp"
 #include "heap.hpp"
 #include "workload.hpp"
 

@@ -2,9 +2,9 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_FAN_OUT_BROKER_HPP
 #define QUEUECORE_TESTS_EXAMPLES_FAN_OUT_BROKER_HPP
 
-#include "../../examples/fan_out/broker.hpp"
-#include "../../examples/store/temporary_file.hpp"
-#include "../harness/test_case.hpp"
+#include "../broker.hpp"
+#include "../../store/temporary_file.hpp"
+#include "../../../tests/harness/test_case.hpp"
 
 #include <sys/wait.h>
 

@@ -3,7 +3,7 @@
 #define QUEUECORE_TESTS_EXAMPLES_FAN_OUT_CACHE_HPP
 
 #include "fan_out_rig.hpp"
-#include "../harness/test_case.hpp"
+#include "../../../tests/harness/test_case.hpp"
 
 TEST_CASE("subscribers_do_not_read_or_count_the_same_body_twice") {
     Rig rig(8 * MiB);

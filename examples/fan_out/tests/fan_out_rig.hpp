@@ -3,9 +3,9 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_FAN_OUT_RIG_HPP
 #define QUEUECORE_TESTS_EXAMPLES_FAN_OUT_RIG_HPP
 
-#include "../../examples/fan_out/subscription.hpp"
-#include "../check.h"
-#include "../harness/units.hpp"
+#include "../subscription.hpp"
+#include "../../../tests/harness/check.h"
+#include "../../../tests/harness/units.hpp"
 
 #include <deque>
 

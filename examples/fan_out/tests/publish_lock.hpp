@@ -2,11 +2,16 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_PUBLISH_LOCK_HPP
 #define QUEUECORE_TESTS_EXAMPLES_PUBLISH_LOCK_HPP
 
-#include "../../examples/fan_out/publish_lock.hpp"
-#include "fixture.hpp"
+#include "../publish_lock.hpp"
+#include "../../../tests/harness/test_case.hpp"
 #include <queuecore/shared_group.hpp>
 
+#include <atomic>
+#include <future>
+#include <map>
+
 TEST_CASE("fan_out_publishers_do_not_overtake_each_other") {
+    using Body = std::shared_ptr<const std::string>;
     struct Store {
         static void read(queuecore::owning::Page<Body>& /*page*/) { abort(); } // every message is cached
     };
@@ -34,7 +39,7 @@ TEST_CASE("fan_out_publishers_do_not_overtake_each_other") {
     const auto store_and_pause = [&] {
         const int id = ++last_id;
         second = std::async(std::launch::async, [&] { lock.publish(subscribers, [&] { return ++last_id; }, push); });
-        second.wait_for(100ms); // its chance to overtake
+        second.wait_for(std::chrono::milliseconds(100)); // its chance to overtake
         return id;
     };
     lock.publish(subscribers, store_and_pause, push);

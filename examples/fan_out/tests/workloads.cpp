@@ -1,10 +1,10 @@
-// fan_out FIRST_SEED COUNT: checks the guarantees in examples/fan_out/README.md with seeded workloads. The rig checks
+// workloads FIRST_SEED COUNT: checks the guarantees in ../README.md with seeded workloads. The rig checks
 // the order of delivery and the reports of missed messages.
-#include "../examples/fan_out_rig.hpp"
-#include "../harness/dice.hpp"
-#include "../harness/seeds.hpp"
-#include "../harness/simulated_clock.hpp"
-#include "policy.hpp"
+#include "fan_out_rig.hpp"
+#include "../../../tests/harness/dice.hpp"
+#include "../../../tests/harness/seeds.hpp"
+#include "../../../tests/harness/simulated_clock.hpp"
+#include "../../../tests/loads/policy.hpp"
 #include <queuecore/owning.hpp>
 
 #include <csignal>

@@ -1,7 +1,7 @@
 // Tests the paging guide's program as the guide's "Test your broker" advises, and its limits.
-#include "../../examples/integration/stand_ins.hpp"
-#include "../cpp/manual_advice/store.hpp"
-#include "../harness/test_case.hpp"
+#include "../stand_ins.hpp"
+#include "../../../tests/cpp/manual_advice/store.hpp"
+#include "../../../tests/harness/test_case.hpp"
 
 #include <atomic>
 #include <random>

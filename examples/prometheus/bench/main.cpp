@@ -1,6 +1,6 @@
 // How long the exporter's search for stalls pauses a dispatcher, against one pass over all queues. Each queue has a read that hangs.
-#include "../../cpp-example/median.hpp"
-#include "../../examples/prometheus/stall_watch.hpp"
+#include "../../../tests/harness/median.hpp"
+#include "../stall_watch.hpp"
 #include <queuecore.hpp>
 
 #include <cstdio>

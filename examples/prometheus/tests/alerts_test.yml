@@ -1,5 +1,5 @@
 # For `promtool test rules`. Each series has one value for each minute: `0+60x10` starts at 0, and rises ten times by 60.
-rule_files: [../../examples/alerts.yml]
+rule_files: [../alerts.yml]
 tests:
   - name: healthy brokers raise no alert at any time
     interval: 1m

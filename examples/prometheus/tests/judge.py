@@ -112,7 +112,7 @@ MAIN_CAUSES = {
     "one_read_per_live_message": "end_of_backlog",
     "live_messages_at_full_broker": "not_cached",
 }
-[CAUSE_QUERY] = re.findall(r"```promql\n(.*)\n```", (Path(__file__).parents[2] / "docs/troubleshooting.md").read_text())
+[CAUSE_QUERY] = re.findall(r"```promql\n(.*)\n```", (Path(__file__).resolve().parents[3] / "docs/troubleshooting.md").read_text())
 FIRED = 'count_over_time(ALERTS{alertstate="firing"%s}[1h])'
 
 

@@ -1,6 +1,6 @@
 // Checks that distinct names get distinct labels, and prints a series for each name, for promtool to parse.
-#include "../../examples/prometheus/exporter.hpp"
-#include "../check.h"
+#include "../exporter.hpp"
+#include "../../../tests/harness/check.h"
 
 #include <iostream>
 #include <set>

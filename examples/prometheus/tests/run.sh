@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Checks the output of examples/prometheus.cpp and the rules in examples/alerts.yml with promtool, the validation tool
-# of Prometheus. Run `make build` first.
+# Checks the exporter's output and the rules in alerts.yml with promtool, the validation tool of Prometheus.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 source scripts/common.sh
+scripts/install-deps.sh cpp python doctest
+make build
 work=$target/monitoring
-rules=examples/alerts.yml
+rules=examples/prometheus/alerts.yml
 mkdir -p "$work"
 export PATH=$PATH:$work/usr/bin
 
@@ -29,26 +30,26 @@ run() {
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$program"
 }
 
-run examples/prometheus.cpp >"$work/metrics.txt"
+run examples/prometheus/main.cpp >"$work/metrics.txt"
 promtool check metrics <"$work/metrics.txt"
 pass "the exporter's text is valid, and follows the conventions for names"
 
-run tests/monitoring/labels.cpp >"$work/labels.txt"
+run examples/prometheus/tests/labels.cpp >"$work/labels.txt"
 promtool check metrics <"$work/labels.txt"
 pass "distinct names get distinct and valid labels"
 
 quietly promtool check rules "$rules"
-quietly promtool check config examples/scrape.yml
+quietly promtool check config examples/prometheus/scrape.yml
 grep -oP 'queuecore_\w+' "$rules" | while read -r metric; do
     grep --quiet "^$metric{" "$work/metrics.txt" ||
         { echo "$rules uses $metric, which the exporter does not print. Fix the rule or export the metric." >&2 && exit 1; }
 done
 pass "the scrape configuration and the rules are valid, and use only the exporter's metrics"
 
-quietly promtool test rules tests/monitoring/alerts_test.yml
+quietly promtool test rules examples/prometheus/tests/alerts_test.yml
 pass "alerts have their texts, end with their causes, and ignore a restart"
 
-run tests/monitoring/brokers.cpp -O2 "$(doctest_main)" >"$work/scrapes.txt"
-tests/monitoring/judge.py "$rules" "$work/scrapes.txt"
+run examples/prometheus/tests/brokers.cpp -O2 "$(doctest_main)" >"$work/scrapes.txt"
+examples/prometheus/tests/judge.py "$rules" "$work/scrapes.txt"
 pass "each simulated broker raises exactly its alerts"
 echo "$passed passed, 0 failed"

@@ -2,9 +2,9 @@
 #ifndef QUEUECORE_TESTS_MONITORING_WATCHED_HPP
 #define QUEUECORE_TESTS_MONITORING_WATCHED_HPP
 
-#include "../../examples/prometheus/exporter.hpp"
-#include "../harness/test_case.hpp"
-#include "../loads/case.hpp"
+#include "../exporter.hpp"
+#include "../../../tests/harness/test_case.hpp"
+#include "../../../tests/loads/case.hpp"
 
 using namespace example;
 

@@ -6,7 +6,7 @@
     <groupId>org.queuecore</groupId>
     <artifactId>queuecore-parent</artifactId>
     <version>0.2.12</version>
-    <relativePath>../../java/pom.xml</relativePath>
+    <relativePath>../../../java/pom.xml</relativePath>
   </parent>
   <artifactId>queuecore-stomp-bench</artifactId>
   <name>The ActiveMQ launcher of the STOMP benchmark</name>

@@ -67,7 +67,7 @@ class Broker:
     def __init__(self, *arguments: str, memory: int = 8 * MIB, disk: int = 1024 * MIB) -> None:
         """Prepares a broker without starting it. The arguments are appended to its command line."""
         if "STOMP_BROKER" not in os.environ:
-            raise RuntimeError("STOMP_BROKER must name the broker executable; scripts/test-stomp.sh sets it")
+            raise RuntimeError("STOMP_BROKER must name the broker executable; run.sh sets it")
         self.executable = os.environ["STOMP_BROKER"]
         self.arguments = list(arguments)
         # A command that runs the broker, such as nsenter.

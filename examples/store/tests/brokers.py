@@ -1,4 +1,4 @@
-"""Runs either reference broker for the tests of their stores. scripts/test-stores.sh sets the environment."""
+"""Runs either reference broker for the tests of their stores. run.sh sets the environment."""
 
 from __future__ import annotations
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# test-stores.sh [UNITTEST ARGUMENT...]: runs tests/examples/stores against the stores of the example brokers. First run
-# `make build build-stomp-broker`. The arguments go to unittest, for example `-v test_salvage` or `-k checkpoint`. SEEDS
-# sets the number of simulated power losses per broker, and FIRST_SEED sets the first random seed. Set CPP_BROKER,
-# STOMP_BROKER or TOPIC_BROKER to test another broker executable.
+# run.sh [UNITTEST ARGUMENT...]: tests the stores of the example brokers. The arguments go to unittest, for example
+# `-v test_salvage` or `-k checkpoint`. SEEDS sets the number of simulated power losses per broker, and FIRST_SEED sets
+# the first random seed. Set CPP_BROKER, STOMP_BROKER or TOPIC_BROKER to test another broker executable.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 source scripts/common.sh
-sources=tests/examples/stores programs=$target/stores
+scripts/install-deps.sh cpp python sqlite
+make build
+[[ -v STOMP_BROKER ]] || make build-stomp-broker
+sources=examples/store/tests programs=$target/stores
 mkdir -p "$programs"
 
 # is_outdated PROGRAM PATH...: succeeds if PROGRAM is missing, or older than a C or C++ file under one of the paths.
@@ -18,13 +20,13 @@ if is_outdated "$DISK_LIBRARY" $sources/disk.c; then
 fi
 if [[ ! -v CPP_BROKER ]]; then
     export CPP_BROKER=$programs/cpp-broker
-    if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp examples/{broker,store,prometheus,event_loop.hpp} include; then
+    if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp examples/{.,broker,store,prometheus}/*.hpp include; then
         compile_example $sources/stomp_adapter.cpp "$CPP_BROKER" -Werror
     fi
 fi
 if [[ ! -v TOPIC_BROKER ]]; then
     export TOPIC_BROKER=$programs/topic-broker
-    if is_outdated "$TOPIC_BROKER" $sources/topic_broker.cpp examples/{fan_out,store,event_loop.hpp} include; then
+    if is_outdated "$TOPIC_BROKER" $sources/topic_broker.cpp examples/{.,fan_out,store}/*.hpp include; then
         compile_example $sources/topic_broker.cpp "$TOPIC_BROKER" -Werror
     fi
 fi

@@ -1,7 +1,7 @@
 // Puts the C++ reference broker behind just enough STOMP that the same tests can drive it and the STOMP broker. It trusts
 // its clients, and of the STOMP broker's options it reads only --data. DELETE, which removes a queue, is an extension.
 // Link with -lsqlite3.
-#include "../../../examples/broker/broker.hpp"
+#include "../../broker/broker.hpp"
 
 #include <arpa/inet.h>
 #include <csignal>

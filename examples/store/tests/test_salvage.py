@@ -19,7 +19,7 @@ from typing import Any
 from brokers import KINDS, StoreBroker, StoreTest
 from client import KIB, TIMEOUT, Closed, Frame, number_of
 
-TOOL = Path(__file__).resolve().parents[3] / "examples/store/salvage.py"
+TOOL = Path(__file__).resolve().parents[1] / "salvage.py"
 PAGE = 16 * KIB
 ORDERS, LARGE = "/queue/orders", "/queue/large"
 SIZES = {ORDERS: 1000, LARGE: 60_000}  # A large message has three overflow pages.

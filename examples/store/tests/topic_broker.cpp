@@ -1,6 +1,6 @@
 // topic_broker DATABASE COUNT: starts the broker of examples/fan_out, publishes COUNT messages with a commit each, prints
 // how many the store then has, and exits as if it had crashed. Link with -lsqlite3.
-#include "../../../examples/fan_out/broker.hpp"
+#include "../../fan_out/broker.hpp"
 
 #include <future>
 #include <iostream>

@@ -1,9 +1,9 @@
-// Runs the server of examples/threads.cpp on a Fixture.
+// Runs the server of examples/threads on a Fixture.
 #ifndef QUEUECORE_TESTS_EXAMPLES_THREADS_RIG_HPP
 #define QUEUECORE_TESTS_EXAMPLES_THREADS_RIG_HPP
 
-#include "../../examples/threads/server.hpp"
-#include "fixture.hpp"
+#include "../server.hpp"
+#include "../../broker/tests/fixture.hpp"
 
 struct Rig : Fixture {
     Rig() { restart(); }

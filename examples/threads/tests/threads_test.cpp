@@ -1,10 +1,8 @@
-// The server of examples/threads.cpp under failures, and the fan-out recipe's publish lock. Link with -lsqlite3 and
-// doctest_main.cpp.
+// The server of examples/threads under failures. Link with -lsqlite3 and doctest_main.cpp.
 #define WITH_THREADS_RIG
 
-#include "busy_neighbours.hpp"
-#include "publish_lock.hpp"
-#include "shared_connections.hpp"
+#include "../../broker/tests/busy_neighbours.hpp"
+#include "../../broker/tests/shared_connections.hpp"
 
 TEST_CASE("a_former_consumer_cannot_acknowledge") {
     Rig rig;

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # test-compat.sh sources this file, and sets the variables
+# shellcheck shell=bash disable=SC2154 # ../run.sh sources this file, and sets the variables
 # The check of which C functions the C++ methods call, across all releases.
 
 # compile_wrappers SOURCES OUTPUT [FLAG...]: compiles every method of the C++ headers in SOURCES, for compare_calls.py.
@@ -6,7 +6,7 @@ compile_wrappers() {
     mkdir -p "$2"
     cp "$1/include/queuecore.h" "$2"
     g++ -std=c++17 -fkeep-inline-functions -ffunction-sections -fdata-sections -I"$1/include" -I"$1/bindings/blazingmq" \
-        -I"$1/tests/blazingmq/bde" "${@:3}" -c tests/compat/wrappers.cpp -o "$2/wrappers.o"
+        -I"$(blazingmq_tests "$1")/bde" "${@:3}" -c tests/compat/wrappers.cpp -o "$2/wrappers.o"
 }
 
 # Checks that an old program, recompiled with the current headers, either runs on an older library or rejects that
@@ -21,7 +21,7 @@ check_calls() {
         fi
         folders+=("$calls/$release")
         mkdir -p "$calls/$release"
-        git archive "$commit" include bindings/blazingmq tests/blazingmq | tar -x -C "$calls/$release"
+        git archive "$commit" include '*/blazingmq/*' | tar -x -C "$calls/$release"
         compile_wrappers "$calls/$release" "$calls/$release" -DIS_RELEASE &
         compilers+=($!)
         ((${#compilers[@]} < 2)) || wait "${compilers[-2]}"
@@ -33,7 +33,7 @@ check_calls() {
     tests/compat/compare_calls.py "$calls/accepted.txt" "$calls/today" "${folders[@]}"
     # Explicitly instantiating a group must not require a C function newer than 0.2.9. An instantiation compiles even
     # the methods that the program never calls, and eager binding would then fail on the older library.
-    g++ -std=c++17 -Iinclude -include tests/owning/host.hpp -include queuecore/shared_group.hpp -x c++ -c - -o "$calls/instantiated.o" \
+    g++ -std=c++17 -Iinclude -include tests/harness/owning_host.hpp -include queuecore/shared_group.hpp -x c++ -c - -o "$calls/instantiated.o" \
         <<<'template class queuecore::owning::Group<Body, Journal>; template class queuecore::owning::SharedGroup<Body, Journal>;'
     nm --undefined-only "$calls/instantiated.o" | grep -oP ' \Kqc_\w+' | while read -r name; do
         grep --quiet "$name(" "$calls/0.2.9/queuecore.h" ||

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # test-compat.sh sources this file, and sets the variables
+# shellcheck shell=bash disable=SC2154 # ../run.sh sources this file, and sets the variables
 # The check that C++ code built with old and current headers can share a process.
 
 # class_sizes INCLUDE_DIRECTORY: prints the size and alignment of every class in the headers, even private ones.

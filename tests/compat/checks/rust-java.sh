@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # test-compat.sh sources this file, and sets the variables
+# shellcheck shell=bash disable=SC2154 # ../run.sh sources this file, and sets the variables
 # The checks of the crate and the jars: api, rust and java.
 
 # Checks that the public APIs of the Rust crate and the jars have had no breaking change since the old release. A new

@@ -1,6 +1,6 @@
 // Built twice: with a release's headers, and with today's as a shared object that is loaded later. Today's code must not be served
 // by older inline functions that cannot handle a released body, and the older code must never miss an acknowledgement.
-#include "../../owning/host.hpp"
+#include "../../harness/owning_host.hpp"
 
 extern "C" {
 Settled ack_of_release(Group& group, qc_queue_id queue, std::uint64_t sequence);

@@ -2,7 +2,7 @@
 // must be guarded by __has_include.
 #include "steps.hpp"
 
-#include "../../owning/host.hpp"
+#include "../../harness/owning_host.hpp"
 
 #if __has_include(<queuecore/shared_group.hpp>)
 #include <queuecore/shared_group.hpp>

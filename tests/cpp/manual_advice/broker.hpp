@@ -2,7 +2,7 @@
 #ifndef MANUAL_ADVICE_BROKER_HPP
 #define MANUAL_ADVICE_BROKER_HPP
 
-#include "../../check.h"
+#include "../../harness/check.h"
 #include <queuecore/owning.hpp>
 
 #include <deque>

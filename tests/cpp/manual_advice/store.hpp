@@ -3,7 +3,7 @@
 #define QUEUECORE_TESTS_CPP_MANUAL_ADVICE_STORE_HPP
 
 #include "../../../examples/integration/your_broker.hpp"
-#include "../../check.h"
+#include "../../harness/check.h"
 #include <queuecore/owning.hpp>
 
 #include <algorithm>

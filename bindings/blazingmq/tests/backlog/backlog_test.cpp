@@ -1,7 +1,7 @@
 // Our bmqc::OrderedHashMap: random operations against a simple model, with allocations that fail, and the work of an
 // insert, counted in hashes, comparisons and written bytes.
-#include "../../check.h"
-#include "../../harness/sample.hpp"
+#include "../../../../tests/harness/check.h"
+#include "../../../../tests/harness/sample.hpp"
 
 #include <mqbs_datastore.h>
 #include <mqbs_virtualstorage.h>

@@ -1,4 +1,4 @@
-//! Compares the example STOMP broker with ActiveMQ Classic under the same load. `benches/stomp/run.sh` builds and
+//! Compares the example STOMP broker with ActiveMQ Classic under the same load. `bench/run.sh` builds and
 //! runs it. The report goes to standard output, and progress to standard error.
 
 mod broker;

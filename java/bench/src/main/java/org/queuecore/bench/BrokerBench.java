@@ -112,7 +112,7 @@ public final class BrokerBench {
         BrokerService broker = new BrokerService();
         broker.setBrokerName("bench");
         broker.setPersistent(isQueue);
-        File data = new File("benches/java/target/data-" + ProcessHandle.current().pid());
+        File data = new File("java/bench/target/data-" + ProcessHandle.current().pid());
         if (isQueue) {
             broker.setDataDirectoryFile(data);
             broker.setDeleteAllMessagesOnStartup(true);

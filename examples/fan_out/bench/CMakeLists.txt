@@ -1,0 +1,3 @@
+# Part of benches/CMakeLists.txt.
+add_executable(bench-fan-out main.cpp)
+add_executable(bench-fan-out-cpu cpu.cpp)

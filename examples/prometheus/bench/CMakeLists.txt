@@ -1,0 +1,2 @@
+# Part of benches/CMakeLists.txt.
+add_executable(bench-stall-watch main.cpp)

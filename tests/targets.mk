@@ -1,0 +1,171 @@
+# The library's test suites. The Makefile includes this file, so paths start at the repository's root.
+
+with_timeout := $(CURDIR)/tests/harness/with-timeout.sh
+# Cargo has no timeout of its own, so it starts each test program through that script.
+cargo_test := test --locked --quiet --config 'target."cfg(all())".runner=["$(with_timeout)"]'
+# For tests that run far longer than they compile.
+optimized := CARGO_PROFILE_TEST_OPT_LEVEL=2 CARGO_PROFILE_TEST_LTO=false CARGO_INCREMENTAL=0
+has_nightly = $(shell rustup run nightly rustc --version >/dev/null 2>&1 && echo yes)
+
+.PHONY: test-crate test-crate-quick test-rust test-portable test-platforms test-loom test-loom-sample test-cpp
+.PHONY: test-cpp-quick test-trace test-group-vs-cursor test-group-sample test-loads test-loads-sample test-sanitizers
+.PHONY: test-docs test-scripts test-compat test-install test-install-sample test-group test-summary test-asan test-all
+.PHONY: test-loom-long test-mutants test-random test-tsan test-asan-sample skip-asan test-miri fuzz test-dist test-wine
+.PHONY: nightly
+
+##@ The library's test suites
+test-crate: ## Run the Rust unit, model-based, incident and documentation tests
+	@cargo $(cargo_test) --features async --no-fail-fast --lib --test '*'
+	@cargo $(cargo_test) --features async --doc
+
+# Optimization, debug information and incremental compilation together more than triple the time of the first build.
+test-crate-quick: ## Run test-crate unoptimized, with fewer seeds and without the large-scale tests
+	@CARGO_PROFILE_TEST_OPT_LEVEL=0 CARGO_PROFILE_TEST_DEBUG=false CARGO_INCREMENTAL=$${CARGO_INCREMENTAL:-0} \
+		QUEUECORE_SAMPLE_TESTS=1 $(MAKE) test-crate CARGO_TARGET_DIR=$(target)/quick
+
+test-rust: test-crate test-rust-examples ## Run test-crate and test-rust-examples
+
+test-portable: ## Run the Rust tests against the portable code that is used outside Linux
+	@RUSTFLAGS="--cfg portable" CARGO_TARGET_DIR=$(target)/portable cargo $(cargo_test) --features async --tests
+
+test-platforms: ## Check the C++ headers with libc++, the system calls on aarch64, and the support for macOS and Windows
+	@tests/platforms/libcxx.sh
+	@tests/platforms/aarch64.sh
+	@tests/platforms/macos-windows.sh
+
+test-loom: ## Model-check the tracker and paging with Loom, in all interleavings with few preemptions
+	@$(optimized) RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR=$(target)/loom cargo $(cargo_test) --lib loom
+
+# For so few interleavings, more optimization costs more time than it saves.
+test-loom-sample: ## Run CI's subset of test-loom: the first 2,000 interleavings of each model
+	@LOOM_MAX_PERMUTATIONS=2000 LOOM_CHECKPOINT_INTERVAL=1000 $(MAKE) test-loom optimized=CARGO_INCREMENTAL=0
+
+test-cpp: build ## Test the C and C++ APIs and the BlazingMQ headers against the shared library
+	@scripts/install-deps.sh cpp
+	@$(call cmake,tests,test-build)
+	@ctest --test-dir $(target)/test-build --output-on-failure $(jobs)
+
+test-cpp-quick: build ## Run test-cpp unoptimized, with fewer seeds and without the tests that are slow to compile
+	@scripts/install-deps.sh cpp
+	@$(call cmake,tests,test-build-quick,-DQUICK=ON)
+	@ctest --test-dir $(target)/test-build-quick --output-on-failure $(jobs)
+
+test-trace: ## Detect paging policy changes by comparing seeded runs with the digests in tests/trace
+	@tests/trace/run.sh check
+	@# Again with a library that checks their invariants after each call.
+	@cargo build --profile test --locked --quiet --features async
+	@scripts/link-soname.sh $(target)/debug
+	@LIBRARY=$(target)/debug/libqueuecore.so tests/trace/run.sh check
+
+test-group-vs-cursor: ## Compare groups with bare cursors in simulated brokers (BROKERS sets how many)
+	@tests/compat/run.sh groups
+
+test-group-sample: ## Run test-group-vs-cursor with 200 brokers of each kind
+	@BROKERS=$${BROKERS:-200} tests/compat/run.sh groups
+
+test-loads: ## Check that producers and consumers make progress in seeded workloads (LOADS sets how many)
+	@tests/loads/run.sh
+
+test-loads-sample: export LOADS := $(or $(LOADS),50)
+test-loads-sample: ## Run CI's subset of test-loads: 50 seeds of most suites, and a few with weighted quotas
+	@tests/loads/run.sh sample
+
+# The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
+fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
+asan_flags := $(foreach language,C CXX,-DCMAKE_$(language)_FLAGS_RELEASE="-O1 -g1 -fsanitize=address")
+# AddressSanitizer runs threads in parallel, but of the library it sees only the calls of the C library. Valgrind sees each
+# access, but is slow and runs one thread at a time.
+valgrind_tests := $(foreach part,history usage cursor group,$(part)_test_c $(part)_test_cpp)
+test-sanitizers: test-cpp ## Run C and C++ tests under ASan, Valgrind and TSan, with an uninstrumented library
+	@scripts/install-deps.sh valgrind doctest
+	@$(call cmake,tests,asan-hosts,$(asan_flags))
+	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure $(jobs)
+	@for test in $(valgrind_tests); do echo "Valgrind: $$test"; \
+		$(with_timeout) valgrind --quiet --error-exitcode=1 --fair-sched=yes $(target)/test-build/$$test; done
+	@$(call cmake,tests/cpp_threads,cpp-threads)
+	@$(fixed_addresses) ctest --test-dir $(target)/cpp-threads --output-on-failure --no-tests=error $(jobs)
+
+test-docs: ## Check the API reference and the manual's links, and run the examples and their C and C++ tests
+	@examples/tests/run.sh
+	@tests/docs/run.sh
+
+test-scripts: ## Test the build scripts: result summary, timeouts, ABI comparison and installation prompt
+	@scripts/install-deps.sh python venv cpp doctest
+	@$(with_timeout) python3 -B -m unittest discover --start-directory tests/tooling
+
+test-compat: ## Test earlier releases' programs against this tree (RELEASES=all runs every check on each)
+	@tests/compat/run.sh
+
+test-install: ## Test each way to install from source in docs/packages.md
+	@tests/packages/install.sh
+
+test-install-sample: ## Run CI's subset of test-install: `make install` and the documented CMake setup
+	@tests/packages/install.sh --installed-only
+
+test-group: test-group-vs-cursor ## The former name of test-group-vs-cursor
+test-summary: test-scripts ## The former name of test-scripts
+
+##@ The library's long-running tests
+host = $(shell rustc -vV | sed -n 's/^host: //p')
+test-asan: export RUSTFLAGS := -Zsanitizer=address
+test-asan: export CARGO_PROFILE_RELEASE_OPT_LEVEL := 1
+asan = --release --target $(host) --target-dir $(target)/asan
+fuzz_flags := --cfg fuzzing -Zsanitizer=address -Cpasses=sancov-module \
+	$(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
+
+test-all: export RELEASES := all
+test-all: export LINT := all
+test-all: nightly lint examples build-benches test test-crate test-cpp test-slow test-loads test-loom test-portable test-platforms test-java-slow test-install
+test-all: test-crashes test-loom-long test-mutants test-random test-tsan test-asan test-miri fuzz check-activemq ## Run the linters and all tests except test-wine and test-dist (several hours on 2 cores)
+
+test-loom-long: ## Run the Loom models with two preemptions, for the first 100,000 interleavings of each
+	@LOOM_MAX_PREEMPTIONS=2 LOOM_MAX_PERMUTATIONS=100000 $(MAKE) test-loom
+
+test-mutants: test-trace ## Check that the tests detect faults injected into the rules of groups
+	@scripts/install-deps.sh python
+	@tests/mutants/run.py
+
+test-random: ## Compare a billion random operations with simple reference models
+	@ROUNDS=130 $(optimized) cargo $(cargo_test) --lib --test history --test cursor
+
+test-tsan: nightly ## Test the memory tracker under ThreadSanitizer
+	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly $(cargo_test) -Zbuild-std --target $(host) \
+		--target-dir $(target)/tsan --lib --test usage -- usage:: per_message:: field_cases::
+
+test-asan: nightly ## Test the history, paging, and the C and C++ APIs under AddressSanitizer with leak checks
+	@scripts/install-deps.sh cpp
+	@cargo +nightly build --locked --quiet $(asan)
+	@scripts/link-soname.sh $(target)/asan/$(host)/release
+	@# The skipped test measures the memory of the process.
+	@$(fixed_addresses) cargo +nightly $(cargo_test) $(asan) \
+		$(addprefix --test ,$(or $(ASAN_TESTS),history history_field_cases cursor owning)) -- --skip drained_memory_goes_back
+	@# This relinks the programs of test-sanitizers, if it has compiled them already.
+	@$(call cmake,tests,asan-hosts,$(asan_flags) -DQUEUECORE_TARGET_DIR=$(target)/asan/$(host))
+	@$(fixed_addresses) ctest --test-dir $(target)/asan-hosts --output-on-failure --stop-on-failure $(jobs)
+
+test-asan-sample: ## Run CI's subset of test-asan, without the Rust tests of bare cursors
+	@ASAN_TESTS="history history_field_cases owning" $(MAKE) test-asan
+
+skip-asan:
+	@echo "SKIPPED: test-asan, which requires a nightly toolchain: rustup toolchain install nightly"
+
+test-miri: nightly ## Check the unsafe Rust in src/{memory,history,usage,owning} with Miri
+	@tests/miri.sh
+
+fuzz: nightly ## Fuzz the history, the cursor and the STOMP codec for FUZZ_SECONDS each (default: 60)
+	@RUSTFLAGS="$(fuzz_flags)" cargo +nightly build --locked --quiet --manifest-path fuzz/Cargo.toml \
+		--target $(host) --target-dir $(target)/fuzz
+	@cd $(target)/fuzz && for part in history cursor stomp; do mkdir -p corpus/$$part; \
+		$(host)/debug/$$part -max_total_time=$(or $(FUZZ_SECONDS),60) corpus/$$part >$$part.log 2>&1 || \
+			{ cat $$part.log; exit 1; }; \
+		echo "$$part: $$(tail -n 1 $$part.log)"; done
+
+test-dist: ## Install each package from dist/ into a clean environment and test it there
+	@tests/packages/dist.sh
+	@tests/packages/dist-platforms.sh
+
+test-wine: dist ## Test the Java tracker for Windows under Wine (requires micromamba or WINDOWS_JDK)
+	@tests/platforms/wine.sh
+
+nightly:
+	@[[ -n "$(has_nightly)" ]] || { echo "A nightly Rust is missing: rustup toolchain install nightly --component rust-src"; exit 1; }
