@@ -17,8 +17,10 @@ class Broker {
 
     // Runs until all consumers are done, or the broker hangs.
     void run() {
-        int calm_rounds = 0;
-        while (calm_rounds <= max_calm_rounds()) calm_rounds = run_round() ? 0 : calm_rounds + 1;
+        for (int calm_rounds = 0; calm_rounds <= max_calm_rounds();) {
+            world_.rounds += has_ended() ? 0 : 1;
+            calm_rounds = run_round() ? 0 : calm_rounds + 1;
+        }
     }
 
     bool has_ended() const { return std::all_of(queues_.begin(), queues_.end(), std::mem_fn(&Queue<Engine>::is_done)); }
@@ -40,8 +42,10 @@ class Broker {
     bool run_round() {
         bool has_moved = false;
         for (Queue<Engine>& queue : queues_) {
-            engine_.report_ready();
+            has_moved |= queue.finish_read();
+            engine_.report_ready(); // after the read, so that a group delivers its page in the same round as a bare cursor
             has_moved |= queue.step();
+            for (const queuecore::Usage& parent : world_.parents) world_.peak_percent = std::max(world_.peak_percent, parent.percent());
         }
         if (world_.plan.evicts && world_.is_short) {
             world_.is_short = false;

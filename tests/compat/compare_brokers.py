@@ -4,12 +4,14 @@
 Where the release ends, today's library must end too, and at most 1 % of the brokers may need over twice the reads. Each
 exemption names a rule of the manual.
 
-With the version "groups", TODAY is from groups, and RELEASE from bare cursors or from a release's groups. Then no exemption counts: at
-most 0.2 % of the brokers may newly hang, and none within the manual's promise.
+With the version "groups", both outputs are from groups. With "bare", RELEASE is from today's bare cursors, and TODAY from
+groups. Then no exemption counts: at most 0.2 % of the brokers may newly hang, and none within the manual's promise. "bare" also
+compares the throughput.
 """
 import sys
 from collections import Counter
 from pathlib import Path
+from statistics import geometric_mean
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "harness"))
@@ -42,7 +44,7 @@ def verdict(version: str, old: Run, new: Run) -> str:
         if not new["ended"]:
             return "neither ends"
         return "newly ends"
-    if not new["ended"] and version == "groups":
+    if not new["ended"] and version in ("groups", "bare"):
         return HANGS_WITH_GROUPS
     if not new["ended"]:
         rule = exemption(version, new)
@@ -52,6 +54,16 @@ def verdict(version: str, old: Run, new: Run) -> str:
     if version == "0.2.0" and new["refused_by_cache"]:
         return "exempt: caches do not fill the broker, so what they refuse above 70 % is read"
     return MORE_READS
+
+
+def is_slower_than_bare_cursors(pairs: list[tuple[Run, Run]]) -> bool:
+    """Groups must cost nothing while memory stays below 85 %, and may make only one broker in 200 a fifth slower."""
+    calm = [(bare, group) for bare, group in pairs if bare["peak"] < 85]
+    # Ten more on both sides keep a broker with a handful of reads from deciding the mean.
+    time, reads = (geometric_mean([(group[key] + 10) / (bare[key] + 10) for bare, group in calm] or [1]) for key in ("rounds", "reads"))
+    slower = [bare["seed"] for bare, group in pairs if group["rounds"] > 1.2 * bare["rounds"]]
+    print(f"{len(calm):6} stay below 85 %, with {time:.2f} times the time and {reads:.2f} times the reads; a fifth slower: seeds {slower}")
+    return max(time, reads) > 1.01 or 200 * len(slower) > len(pairs)
 
 
 def main() -> int:
@@ -64,6 +76,8 @@ def main() -> int:
         print(f"{count:6} {text} (first: seed {next(seed for seed in verdicts if verdicts[seed] == text)})")
     has_failed = not verdicts or any(text.startswith("FAILED") for text in counts)
     has_failed |= 500 * counts[HANGS_WITH_GROUPS] > len(verdicts)
+    if version == "bare":
+        has_failed |= is_slower_than_bare_cursors([(old, today[old["seed"]]) for old in release if old["ended"] and today[old["seed"]]["ended"]])
     return int(has_failed or 99 * counts[MORE_READS] > counts[BOTH_END])
 
 

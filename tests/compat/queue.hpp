@@ -18,8 +18,14 @@ class Queue : queuecore::Store {
     Queue(World& world, Engine& engine, const QueuePlan& plan)
         : world_(world), plan_(plan), cursor_(engine, plan, *this, [this] { on_ready(); }) {}
 
+    bool finish_read() {
+        const auto page = std::exchange(pending_read_, std::nullopt);
+        if (page) cursor_.fetched(*page);
+        return page.has_value();
+    }
+
     bool step() {
-        bool has_moved = finish_read();
+        bool has_moved = false;
         for (Count i = 0; i < plan_.sends_per_round; ++i) has_moved |= produce();
         if (rounds_away_ > 0) {
             rounds_away_ -= 1;
@@ -115,18 +121,13 @@ class Queue : queuecore::Store {
     }
 
     std::size_t fetch(Count first, Count last, std::size_t max_messages, Bytes max_bytes, qc_message* out) override {
+        CHECK_AT_MOST(acknowledged_ + 1, first); // no read includes an acknowledged message
         Page page = page_without_gaps(first, last, max_messages, max_bytes, [this](Count sequence) { return message(sequence); });
         world_.loaded += page.messages.size();
         world_.reads += 1;
         if (!plan_.is_asynchronous) return page.copy_to(out);
         pending_read_ = std::move(page.messages);
         return later::fetch_started();
-    }
-
-    bool finish_read() {
-        const auto page = std::exchange(pending_read_, std::nullopt);
-        if (page) cursor_.fetched(*page);
-        return page.has_value();
     }
 
     World& world_;

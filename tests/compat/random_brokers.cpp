@@ -25,6 +25,8 @@ void play(Count seed) {
     broker.run();
     print_run(seed, {{"ended", broker.has_ended()},
                      {"deadlock", world.has_deadlock},
+                     {"rounds", world.rounds},
+                     {"peak", world.peak_percent},
                      {"loaded", world.loaded},
                      {"reads", world.reads},
                      {"refused_by_cache", world.refused_by_cache},

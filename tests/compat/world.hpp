@@ -25,6 +25,8 @@ struct World {
     bool is_in_pull = false;
     bool has_deadlock = false;
     bool is_short = false; // a pull waits for a parent
+    int peak_percent = 0;  // of the fullest parent
+    Count rounds = 0;      // until all consumers were done
     Count loaded = 0;
     Count reads = 0;
     Count refused_by_cache = 0;

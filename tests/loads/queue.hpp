@@ -120,12 +120,6 @@ class BasicQueue : public queuecore::Store {
         if (time > 0) world_.schedule.after(time, [this, message] { commit(message.sequence); });
     }
 
-    // Like write(), but passes a reservation to the group if one is available at once.
-    void write_reserved_if_possible(Nanoseconds time) {
-        if (usage().try_reserve(messages_.bytes)) write_reserved(time);
-        else write(time);
-    }
-
     void push_if_reserved() {
         if (usage().try_reserve(messages_.bytes)) write_reserved(0);
     }
@@ -314,8 +308,7 @@ class BasicQueue : public queuecore::Store {
     Connections* connections = nullptr; // without them, any number of reads run at once
     std::size_t max_per_pull = SIZE_MAX;
     std::unique_ptr<Dispatcher> dispatcher;
-    bool answers_at_once = false;       // whatever the disk's read time
-    bool acknowledges_in_order = false; // if so, no read may include an acknowledged message
+    bool answers_at_once = false; // whatever the disk's read time
 
   private:
     static constexpr std::size_t max_credit = 1000;
@@ -372,7 +365,6 @@ class BasicQueue : public queuecore::Store {
 
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
                       qc_message* out) override {
-        if (acknowledges_in_order) CHECK_AT_MOST(counts.acknowledged, row_from(first));
         if (world_.disk.hides_errors) return 0;
         if (reads_fail_after > 0) return fail_after(reads_fail_after);
         if (first + max_messages > first_unreadable) return fail_after(world_.disk.read_time);

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # test-compat.sh sources this file, and sets the variables
+# shellcheck shell=bash disable=SC2154 # ../run.sh sources this file, and sets the variables
 # The checks that run randomly generated brokers: waits, groups and brokers.
 
 # Checks that large reservations rarely starve.
@@ -24,7 +24,7 @@ check_groups() {
     play_brokers "$target/compat/bare" "$target/release" >"$target/compat/bare.txt" &
     play_brokers "$target/compat/groups" "$target/release" >"$target/compat/groups.txt"
     wait $!
-    tests/compat/compare_brokers.py groups "$target"/compat/{bare,groups}.txt
+    tests/compat/compare_brokers.py bare "$target"/compat/{bare,groups}.txt
     pass "random brokers with groups"
 }
 

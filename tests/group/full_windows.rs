@@ -1,0 +1,127 @@
+//! Throughput when the consumers' windows need most of the memory limit, or more, while offline queues have cached
+//! messages. Two groups run on a thread each, and only the first has the caches, so the second depends on its evictions.
+
+use crate::broker::{Host, KIB, MIB, filled};
+use crate::common::{Random, rounds, sampled};
+use queuecore::group::{QueueId, QueueOptions};
+use std::thread;
+
+const LIMIT: u64 = 16 * MIB;
+const ROUND_TRIPS: u64 = 20;
+
+/// Its consumers acknowledge their whole window in each round trip.
+struct Shard {
+    host: Host,
+    window: usize,
+    held: Vec<(QueueId, Vec<u64>)>,
+    acknowledged: u64,
+    signals_seen: u64,
+}
+
+impl Shard {
+    fn refill(&mut self, index: usize) {
+        let (queue, held) = &mut self.held[index];
+        held.extend(self.host.hold(*queue, self.window - held.len()));
+        self.host.finish_read(*queue);
+    }
+
+    fn serve_ready(&mut self) {
+        self.signals_seen = self.host.signals();
+        while let Some(ready) = self.host.group.next_ready() {
+            self.refill(self.held.iter().position(|(queue, _)| *queue == ready).unwrap());
+        }
+    }
+
+    fn round_trip(&mut self) {
+        self.host.group.tick();
+        let received: Vec<usize> = self.held.iter().map(|(_, held)| held.len()).collect();
+        for (index, count) in received.into_iter().enumerate() {
+            let (queue, held) = &mut self.held[index];
+            self.host.ack(*queue, held.drain(..count).as_slice());
+            self.acknowledged += count as u64;
+            self.refill(index);
+            self.serve_ready();
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Outcome {
+    /// Relative to the most that the windows and the limit allow.
+    throughput_percent: u64,
+    /// The average store read, relative to a window.
+    read_percent: u64,
+}
+
+/// The windows add up to `demand_percent` of the memory that the rest of the broker leaves under the lowest limit.
+fn play(seed: u64, demand_percent: u64) -> Outcome {
+    let mut random = Random::new(seed);
+    let (consumers, window) = ([5, 50][random.below(2) as usize], [5, 20, 100][random.below(3) as usize]);
+    let others_percent = [0, 0, 25][random.below(3) as usize];
+    let (has_hard_limit, is_asynchronous, lowers_limit) =
+        (random.one_in(3), random.one_in(2), random.one_in(3));
+    let broker = filled(LIMIT, others_percent);
+    let others = broker.bytes() as u64;
+    let lowest_limit = if lowers_limit { LIMIT / 2 } else { LIMIT };
+    let message_bytes = (lowest_limit - others) * demand_percent / 100 / (2 * consumers * window);
+    let mut shards = [0, 1].map(|number| {
+        let mut host = Host::new(&broker);
+        for _ in 0..if number == 0 { 20 } else { 0 } {
+            let offline = host.add(16 * KIB);
+            host.push(offline, LIMIT / 20 / (16 * KIB));
+        }
+        let mut held = Vec::new();
+        for _ in 0..consumers {
+            let queue =
+                host.add_backlog_with(message_bytes, QueueOptions::default().with_hard_limit(has_hard_limit));
+            host.journal(queue).is_asynchronous = is_asynchronous;
+            held.push((queue, Vec::new()));
+        }
+        Shard { host, window: window as usize, held, acknowledged: 0, signals_seen: 0 }
+    });
+    let (mut ideal, mut in_flight) = (0, 0);
+    for round in 0..=ROUND_TRIPS {
+        let limit = if round * 3 / ROUND_TRIPS == 1 { lowest_limit } else { LIMIT };
+        broker.set_limit(limit).unwrap();
+        ideal += in_flight;
+        in_flight = (2 * consumers * window).min((limit - others) / message_bytes);
+        thread::scope(|scope| shards.iter_mut().for_each(|shard| _ = scope.spawn(|| shard.round_trip())));
+        // A dispatcher that has finished sleeps until its signal.
+        while let Some(shard) = shards.iter_mut().find(|shard| shard.host.signals() > shard.signals_seen) {
+            shard.serve_ready();
+        }
+    }
+    let (mut acknowledged, mut reads) = (0, 0);
+    for Shard { mut host, held, acknowledged: count, .. } in shards {
+        acknowledged += count;
+        reads += held.iter().map(|(queue, _)| host.journal(*queue).pages.len() as u64).sum::<u64>();
+    }
+    Outcome {
+        throughput_percent: acknowledged * 100 / ideal,
+        read_percent: acknowledged * 100 / reads / window,
+    }
+}
+
+/// The bounds leave a margin, because the order of the two threads differs from run to run.
+fn check(demand_percent: u64, least: Outcome) {
+    for seed in 0..sampled(60) * rounds() {
+        let outcome = play(seed, demand_percent);
+        assert!(outcome.throughput_percent >= least.throughput_percent, "seed {seed}: {outcome:?}");
+        assert!(outcome.read_percent >= least.read_percent, "seed {seed}: {outcome:?}");
+    }
+}
+
+#[test]
+fn caches_neither_throttle_nor_shorten_the_reads_of_windows_that_take_three_quarters() {
+    check(75, Outcome { throughput_percent: 95, read_percent: 40 });
+}
+
+#[test]
+fn windows_that_barely_fit_keep_most_of_their_throughput() {
+    check(98, Outcome { throughput_percent: 80, read_percent: 0 });
+}
+
+#[test]
+fn windows_that_do_not_fit_get_nearly_all_of_the_memory() {
+    check(200, Outcome { throughput_percent: 85, read_percent: 0 });
+}
