@@ -1,7 +1,7 @@
 #include "incident.hpp"
 
 #include "../conclusions.hpp"
-#include "../../tests/harness/median.hpp"
+#include "../median.hpp"
 #include "../output/text.hpp"
 #include "../progress.hpp"
 #include "../summary.hpp"

@@ -1,6 +1,6 @@
 #include "rounds.hpp"
 
-#include "../../tests/harness/median.hpp"
+#include "../median.hpp"
 
 #include <algorithm>
 
