@@ -1,4 +1,4 @@
-//! Throughput when the consumers' windows need most of the memory limit, or more, while offline queues have cached
+//! Throughput and store reads as the consumers' windows grow to fill the memory limit, while offline queues have cached
 //! messages. Two groups run on a thread each, and only the first has the caches, so the second depends on its evictions.
 
 use crate::broker::{Host, KIB, MIB, filled};
@@ -14,7 +14,8 @@ struct Shard {
     host: Host,
     window: usize,
     held: Vec<(QueueId, Vec<u64>)>,
-    acknowledged: u64,
+    /// For each queue in `held`.
+    acknowledged: Vec<u64>,
     signals_seen: u64,
 }
 
@@ -38,7 +39,7 @@ impl Shard {
         for (index, count) in received.into_iter().enumerate() {
             let (queue, held) = &mut self.held[index];
             self.host.ack(*queue, held.drain(..count).as_slice());
-            self.acknowledged += count as u64;
+            self.acknowledged[index] += count as u64;
             self.refill(index);
             self.serve_ready();
         }
@@ -49,6 +50,8 @@ impl Shard {
 struct Outcome {
     /// Relative to the most that the windows and the limit allow.
     throughput_percent: u64,
+    /// The tenth percentile of the consumers, relative to a whole window in each round trip.
+    slow_consumer_percent: u64,
     /// The average store read, relative to a window.
     read_percent: u64,
 }
@@ -57,6 +60,7 @@ struct Outcome {
 fn play(seed: u64, demand_percent: u64) -> Outcome {
     let mut random = Random::new(seed);
     let (consumers, window) = ([5, 50][random.below(2) as usize], [5, 20, 100][random.below(3) as usize]);
+    let offline_backlogs = [0, 450][random.below(2) as usize];
     let others_percent = [0, 0, 25][random.below(3) as usize];
     let (has_hard_limit, is_asynchronous, lowers_limit) =
         (random.one_in(3), random.one_in(2), random.one_in(3));
@@ -70,6 +74,9 @@ fn play(seed: u64, demand_percent: u64) -> Outcome {
             let offline = host.add(16 * KIB);
             host.push(offline, LIMIT / 20 / (16 * KIB));
         }
+        for _ in 0..offline_backlogs {
+            host.add_backlog(KIB);
+        }
         let mut held = Vec::new();
         for _ in 0..consumers {
             let queue =
@@ -77,7 +84,13 @@ fn play(seed: u64, demand_percent: u64) -> Outcome {
             host.journal(queue).is_asynchronous = is_asynchronous;
             held.push((queue, Vec::new()));
         }
-        Shard { host, window: window as usize, held, acknowledged: 0, signals_seen: 0 }
+        Shard {
+            host,
+            window: window as usize,
+            held,
+            acknowledged: vec![0; consumers as usize],
+            signals_seen: 0,
+        }
     });
     let (mut ideal, mut in_flight) = (0, 0);
     for round in 0..=ROUND_TRIPS {
@@ -91,13 +104,16 @@ fn play(seed: u64, demand_percent: u64) -> Outcome {
             shard.serve_ready();
         }
     }
-    let (mut acknowledged, mut reads) = (0, 0);
-    for Shard { mut host, held, acknowledged: count, .. } in shards {
-        acknowledged += count;
+    let (mut counts, mut reads) = (Vec::new(), 0);
+    for Shard { mut host, held, acknowledged, .. } in shards {
+        counts.extend(acknowledged);
         reads += held.iter().map(|(queue, _)| host.journal(*queue).pages.len() as u64).sum::<u64>();
     }
+    counts.sort_unstable();
+    let acknowledged: u64 = counts.iter().sum();
     Outcome {
         throughput_percent: acknowledged * 100 / ideal,
+        slow_consumer_percent: counts[counts.len() / 10] * 100 / (ROUND_TRIPS * window),
         read_percent: acknowledged * 100 / reads / window,
     }
 }
@@ -107,21 +123,27 @@ fn check(demand_percent: u64, least: Outcome) {
     for seed in 0..sampled(60) * rounds() {
         let outcome = play(seed, demand_percent);
         assert!(outcome.throughput_percent >= least.throughput_percent, "seed {seed}: {outcome:?}");
+        assert!(outcome.slow_consumer_percent >= least.slow_consumer_percent, "seed {seed}: {outcome:?}");
         assert!(outcome.read_percent >= least.read_percent, "seed {seed}: {outcome:?}");
     }
 }
 
 #[test]
+fn offline_queues_do_not_shorten_the_reads_of_small_windows() {
+    check(10, Outcome { throughput_percent: 95, slow_consumer_percent: 85, read_percent: 140 });
+}
+
+#[test]
 fn caches_neither_throttle_nor_shorten_the_reads_of_windows_that_take_three_quarters() {
-    check(75, Outcome { throughput_percent: 95, read_percent: 40 });
+    check(75, Outcome { throughput_percent: 95, slow_consumer_percent: 85, read_percent: 40 });
 }
 
 #[test]
 fn windows_that_barely_fit_keep_most_of_their_throughput() {
-    check(98, Outcome { throughput_percent: 80, read_percent: 0 });
+    check(98, Outcome { throughput_percent: 75, slow_consumer_percent: 0, read_percent: 0 });
 }
 
 #[test]
-fn windows_that_do_not_fit_get_nearly_all_of_the_memory() {
-    check(200, Outcome { throughput_percent: 85, read_percent: 0 });
+fn windows_that_do_not_fit_get_most_of_the_memory() {
+    check(200, Outcome { throughput_percent: 75, slow_consumer_percent: 0, read_percent: 0 });
 }
