@@ -19,7 +19,6 @@ test-rust-examples: build-stomp-broker ## Test the STOMP broker in examples/, al
 test-monitoring: ## Check the exported metrics and the alert rules with promtool and simulated brokers
 	@examples/prometheus/tests/run.sh
 
-test-loads test-loads-sample: test-fan-out-loads
 test-fan-out-loads: ## Run the fan-out example through seeded workloads (LOADS); test-loads includes this
 	@examples/fan_out/tests/run-workloads.sh
 

@@ -3,6 +3,8 @@
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 with_timeout=$PWD/tests/harness/with-timeout.sh
+# A script may call make, which would warn that it cannot reach the job server of `make -j`.
+[[ ! -v MAKEFLAGS ]] || MAKEFLAGS=$(sed -E 's/ (-j[0-9]*|--jobserver-\S+)\b//g' <<<"$MAKEFLAGS")
 
 passed=0
 set -o errtrace
@@ -55,9 +57,9 @@ moves_since() {
 }
 
 # is_same_code FILE FILE: succeeds if the sources differ at most in what a move changes, which are the directories of
-# local includes and the comments on lines of their own. Comments for clang-tidy still count.
+# local includes and the comments on lines of their own. Comments for clang-tidy, and continued ones, still count.
 is_same_code() {
-    local without_paths=(sed -e '/NOLINT/!{ \|^ *//|d }' -e 's|^#include ".*/|#include "|')
+    local without_paths=(sed -e '/NOLINT\|\\$/!{ \|^ *//|d }' -e 's|^#include ".*/|#include "|')
     [[ -e $1 && -e $2 ]] && cmp --silent <("${without_paths[@]}" "$1") <("${without_paths[@]}" "$2")
 }
 

@@ -2,10 +2,10 @@
 # lint-sources.sh [FILE...]: checks C and C++ files with clang-tidy, and Java files with `javac -Xlint -Werror`.
 # Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
 #
-# clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their place or formatting
-# since the latest release, at which all files passed, and checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy
-# may have become stricter, it checks every file by itself, so that the static analyzer also visits the functions of a header that no
-# source reaches.
+# clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their
+# place or formatting since the latest release, at which all files passed, and checks a header as part of a source that
+# includes it. With LINT=all, or if .clang-tidy may have become stricter, it checks every file by itself, so that the
+# static analyzer also visits the functions of a header that no source reaches.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh

@@ -65,10 +65,12 @@ test-group-sample: ## Run test-group-vs-cursor with 200 brokers of each kind
 
 test-loads: ## Check that producers and consumers make progress in seeded workloads (LOADS sets how many)
 	@tests/loads/run.sh
+	@$(MAKE) test-fan-out-loads
 
 test-loads-sample: export LOADS := $(or $(LOADS),50)
 test-loads-sample: ## Run CI's subset of test-loads: 50 seeds of most suites, and a few with weighted quotas
 	@tests/loads/run.sh sample
+	@$(MAKE) test-fan-out-loads
 
 # The sanitizers of GCC 12 crash where the kernel randomises 32 bits of an address. Containers may forbid turning that off.
 fixed_addresses = $(shell setarch -R true 2>/dev/null && echo setarch -R)
@@ -86,8 +88,7 @@ test-sanitizers: test-cpp ## Run C and C++ tests under ASan, Valgrind and TSan, 
 	@$(fixed_addresses) ctest --test-dir $(target)/cpp-threads --output-on-failure --no-tests=error $(jobs)
 
 test-docs: ## Check the API reference and the manual's links, and run the examples and their C and C++ tests
-	@examples/tests/run.sh
-	@tests/docs/run.sh
+	@status=0; examples/tests/run.sh || status=$$?; tests/docs/run.sh && exit $$status
 
 test-scripts: ## Test the build scripts: result summary, timeouts, ABI comparison and installation prompt
 	@scripts/install-deps.sh python venv cpp doctest

@@ -5,10 +5,14 @@
 # A program's expected output is in its last comments, after "prints:". Those in C and C++ run with AddressSanitizer,
 # which also finds leaks.
 set -euo pipefail
+sources=()
+for source in "$@"; do
+    [[ -f $source ]] || { echo "No such file: $source. Usage: $0 [SOURCE...]" >&2 && exit 2; }
+    sources+=("$(realpath --relative-base="$(dirname "$0")/../.." -- "$source")")
+done
 cd "$(dirname "$0")/../.."
 source scripts/common.sh
 trap - ERR # it counts failures itself
-sources=("$@")
 (($#)) || mapfile -t sources < <(example_programs && find examples -path '*/tests/*' -regex '.*_test\.c\(pp\)?' | sort)
 scripts/install-deps.sh cpp doctest
 make build

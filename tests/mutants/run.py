@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-TARGET = Path(os.environ.get("CARGO_TARGET_DIR", TOP / "target")).resolve()
+TARGET = (TOP / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 COPY = TARGET / "mutants"
 DIGESTS = "tests/trace/group_digests.txt"
 FAILURE = re.compile(rb"--- FAILED$|: ERROR: ")  # as printed by `cargo test --quiet` and by doctest

@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
 # Runs the seeded workloads of workloads.cpp under both paging policies. LOADS sets their number (default: 300).
+# LIBRARY is the path of a libqueuecore.so to test instead of the current build.
 set -euo pipefail
+library=${LIBRARY:+$(realpath -e "$LIBRARY")}
 cd "$(dirname "$0")/../../.."
 source scripts/common.sh
 scripts/install-deps.sh cpp
-make build
+[[ -n $library ]] || make build
+library=${library:-$target/release/libqueuecore.so}
+mkdir -p "$target"
 program=$target/fan-out-workloads
-compile_example examples/fan_out/tests/workloads.cpp "$program" -O2 -Werror
-export LD_LIBRARY_PATH=$target/release
+g++ -std=c++17 -O2 -Wall -Wextra -Werror -pthread -Wl,-z,lazy -Iinclude examples/fan_out/tests/workloads.cpp "$library" -o "$program"
+export LD_LIBRARY_PATH=${library%/*}
 
 "$with_timeout" "$program" 0 "${LOADS:-300}"
 pass "loads: fan_out"

@@ -3,6 +3,9 @@
 # `-v test_salvage` or `-k checkpoint`. SEEDS sets the number of simulated power losses per broker, and FIRST_SEED sets
 # the first random seed. Set CPP_BROKER, STOMP_BROKER or TOPIC_BROKER to test another broker executable.
 set -euo pipefail
+for name in CPP_BROKER STOMP_BROKER TOPIC_BROKER; do
+    [[ ! -v $name ]] || declare -x "$name=$(realpath "${!name}")"
+done
 cd "$(dirname "$0")/../../.."
 source scripts/common.sh
 scripts/install-deps.sh cpp python sqlite
