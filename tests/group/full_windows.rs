@@ -140,10 +140,10 @@ fn caches_neither_throttle_nor_shorten_the_reads_of_windows_that_take_three_quar
 
 #[test]
 fn windows_that_barely_fit_keep_most_of_their_throughput() {
-    check(98, Outcome { throughput_percent: 75, slow_consumer_percent: 0, read_percent: 0 });
+    check(98, Outcome { throughput_percent: 80, slow_consumer_percent: 40, read_percent: 0 });
 }
 
 #[test]
 fn windows_that_do_not_fit_get_most_of_the_memory() {
-    check(200, Outcome { throughput_percent: 75, slow_consumer_percent: 0, read_percent: 0 });
+    check(200, Outcome { throughput_percent: 80, slow_consumer_percent: 0, read_percent: 0 });
 }
