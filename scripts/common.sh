@@ -4,7 +4,7 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 with_timeout=$PWD/tests/harness/with-timeout.sh
 # A script may call make, which would warn that it cannot reach the job server of `make -j`.
-[[ ! -v MAKEFLAGS ]] || MAKEFLAGS=$(sed -E 's/ (-j[0-9]*|--jobserver-\S+)\b//g' <<<"$MAKEFLAGS")
+[[ ! -v MAKEFLAGS ]] || MAKEFLAGS=$(sed -E 's/ -j[0-9]+ --jobserver-auth=\S+//' <<<"$MAKEFLAGS")
 
 passed=0
 set -o errtrace

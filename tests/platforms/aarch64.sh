@@ -2,6 +2,7 @@
 # Builds the library for aarch64, and checks under QEMU that the memory tracker rarely makes the getcpu system call.
 # Like musl and glibc before 2.35, QEMU lacks restartable sequences (rseq). Set LIBRARY to test a prebuilt library.
 set -euo pipefail
+[[ ! -v LIBRARY ]] || LIBRARY=$(realpath -e "$LIBRARY")
 cd "$(dirname "$0")/../.."
 source scripts/common.sh
 scripts/install-deps.sh aarch64

@@ -4,13 +4,15 @@
 # the first random seed. Set CPP_BROKER, STOMP_BROKER or TOPIC_BROKER to test another broker executable.
 set -euo pipefail
 for name in CPP_BROKER STOMP_BROKER TOPIC_BROKER; do
-    [[ ! -v $name ]] || declare -x "$name=$(realpath "${!name}")"
+    [[ ${!name:-} == */* ]] || continue # a bare name is looked up in PATH
+    path=$(realpath -e "${!name}")
+    export "$name=$path"
 done
 cd "$(dirname "$0")/../../.."
 source scripts/common.sh
 scripts/install-deps.sh cpp python sqlite
 make build
-[[ -v STOMP_BROKER ]] || make build-stomp-broker
+[[ -n ${STOMP_BROKER:-} ]] || make build-stomp-broker
 sources=examples/store/tests programs=$target/stores
 mkdir -p "$programs"
 
