@@ -1,4 +1,4 @@
-// Pages 10,000 messages through 100 KB of memory, from a store that never blocks or fails. c_broker/ adds what a broker
+// Pages 10,000 messages through 100 KB of memory, from a store that never blocks or fails. The C broker adds what a broker
 // needs: a timer, backpressure, background reads and retries.
 #include <queuecore.h>
 #include <stdio.h>

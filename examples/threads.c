@@ -1,4 +1,4 @@
-// A raw group that any thread may call. Two producers push, while the loop sleeps on an eventfd. c_broker/ shows how to keep bodies.
+// A raw group that any thread may call. Two producers push, while the loop sleeps on an eventfd. The C broker shows how to keep bodies.
 #define _POSIX_C_SOURCE 200809L
 #include <queuecore.h>
 

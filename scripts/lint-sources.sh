@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 source scripts/common.sh
 scratch=$target/lint
 baseline=9f67689
-last_before_moves=37299e3 # a file that moved up to this commit has been checked since, and stays so
+last_before_moves=37299e3 # files that moved before this commit lost their exemption, and are still checked
 formatter=$(command -v clang-format-19 || echo clang-format)
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 

@@ -4,9 +4,9 @@
 Where the release ends, today's library must end too, and at most 1 % of the brokers may need over twice the reads. Each
 exemption names a rule of the manual.
 
-With the version "groups", both outputs are from groups. With "bare", RELEASE is from today's bare cursors, and TODAY from
-groups. Then no exemption counts: at most 0.2 % of the brokers may newly hang, and none within the manual's promise. "bare" also
-compares the throughput.
+Two values of VERSION compare other runs. "groups" compares a release's groups with today's. "bare" compares today's bare
+cursors (RELEASE) with today's groups, including their throughput. Neither has exemptions: at most 0.2 % of the brokers
+may newly hang, and none for which the manual guarantees progress.
 """
 import sys
 from collections import Counter
@@ -56,14 +56,14 @@ def verdict(version: str, old: Run, new: Run) -> str:
     return MORE_READS
 
 
-def is_slower_than_bare_cursors(pairs: list[tuple[Run, Run]]) -> bool:
-    """Groups must cost nothing while memory stays below 85 %, and may make only one broker in 200 a fifth slower."""
+def misses_bounds_of_bare_cursors(pairs: list[tuple[Run, Run]]) -> bool:
+    """Below 85 % usage, groups must match bare cursors. Overall, fewer than one broker in 200 may take a fifth longer."""
     calm = [(bare, group) for bare, group in pairs if bare["peak"] < 85]
     # Ten more on both sides keep a broker with a handful of reads from deciding the mean.
     time, reads = (geometric_mean([(group[key] + 10) / (bare[key] + 10) for bare, group in calm] or [1]) for key in ("rounds", "reads"))
     slower = [bare["seed"] for bare, group in pairs if group["rounds"] > 1.2 * bare["rounds"]]
     print(f"{len(calm):6} stay below 85 %, with {time:.2f} times the time and {reads:.2f} times the reads; a fifth slower: seeds {slower}")
-    return max(time, reads) > 1.01 or 200 * len(slower) > len(pairs)
+    return max(abs(time - 1), abs(reads - 1)) > 0.01 or 200 * len(slower) >= len(pairs)
 
 
 def main() -> int:
@@ -77,7 +77,7 @@ def main() -> int:
     has_failed = not verdicts or any(text.startswith("FAILED") for text in counts)
     has_failed |= 500 * counts[HANGS_WITH_GROUPS] > len(verdicts)
     if version == "bare":
-        has_failed |= is_slower_than_bare_cursors([(old, today[old["seed"]]) for old in release if old["ended"] and today[old["seed"]]["ended"]])
+        has_failed |= misses_bounds_of_bare_cursors([(old, today[old["seed"]]) for old in release if old["ended"] and today[old["seed"]]["ended"]])
     return int(has_failed or 99 * counts[MORE_READS] > counts[BOTH_END])
 
 

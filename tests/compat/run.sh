@@ -55,7 +55,7 @@ mkdir -p "$target/compat"
 [[ " $* " != *" waits "* ]] || check_waits
 [[ " $* " != *" groups "* ]] || check_groups
 [[ " $* " != *" calls "* ]] || check_calls
-[[ ! " $*" =~ ^( waits| groups| calls)+$ ]] || exit 0
+[[ ! " $*" =~ ^( waits| groups| calls)+$ ]] || exit 0 # no other check was requested
 
 scripts/install-deps.sh demo bench doctest patch
 [[ " $* " != *" api "* ]] || scripts/install-deps.sh compat

@@ -1,5 +1,5 @@
-//! Throughput and store reads as the consumers' windows grow to fill the memory limit, while offline queues have cached
-//! messages. Two groups run on a thread each, and only the first has the caches, so the second depends on its evictions.
+//! Throughput and store reads when the consumers' prefetch windows take more and more of the memory limit. Two groups
+//! run on a thread each. The first has offline queues whose caches fill the memory, so the second needs it to evict.
 
 use crate::broker::{Host, KIB, MIB, filled};
 use crate::common::{Random, rounds, sampled};
@@ -9,12 +9,12 @@ use std::thread;
 const LIMIT: u64 = 16 * MIB;
 const ROUND_TRIPS: u64 = 20;
 
-/// Its consumers acknowledge their whole window in each round trip.
+/// One group and its consumers, which acknowledge all of their messages in each round trip.
 struct Shard {
     host: Host,
     window: usize,
     held: Vec<(QueueId, Vec<u64>)>,
-    /// For each queue in `held`.
+    /// The number of acknowledged messages of each queue in `held`.
     acknowledged: Vec<u64>,
     signals_seen: u64,
 }
@@ -50,9 +50,9 @@ impl Shard {
 struct Outcome {
     /// Relative to the most that the windows and the limit allow.
     throughput_percent: u64,
-    /// The tenth percentile of the consumers, relative to a whole window in each round trip.
+    /// The 10th percentile of the consumers' throughput, relative to one window per round trip.
     slow_consumer_percent: u64,
-    /// The average store read, relative to a window.
+    /// The messages delivered per store read, relative to a window.
     read_percent: u64,
 }
 

@@ -1,4 +1,4 @@
-// `median` and `quantile` for the tests and benchmarks. The demo defines them, so that it builds without this directory.
+// `median` and `quantile` for the tests and benchmarks. They live in the demo, so that a copy of the demo compiles.
 #pragma once
 
 #include "../../cpp-example/median.hpp"

@@ -34,22 +34,16 @@ build() {
 
 run() { LD_LIBRARY_PATH=${library%/*} "$with_timeout" "$folder/$1" "${@:2}"; }
 
-# play_seeds FILE COUNT COMMAND...: runs a simulation for the random seeds 0 to COUNT - 1, split over two processes, and
-# writes the output to FILE in seed order. COMMAND receives a first seed and a count as its last arguments.
-play_seeds() {
-    local file=$1 count=$2 half=$(($2 / 2)) status=0
-    "$with_timeout" "${@:3}" 0 $half >"$file" &
-    "$with_timeout" "${@:3}" $half $((count - half)) >"$file.rest" || status=$?
+# play SUITE COUNT: runs the seeds 0 to COUNT - 1 of SUITE in two processes, and writes the results to SUITE-today.txt.
+play() {
+    local file=$folder/$1-today.txt half=$(($2 / 2)) status=0
+    build main
+    run main "$1" 0 $half >"$file" &
+    run main "$1" $half $(($2 - half)) >"$file.rest" || status=$?
     wait $! || status=$?
     cat "$file.rest" >>"$file"
     rm "$file.rest"
     return $status
-}
-
-# play SUITE COUNT: runs COUNT random workloads of SUITE, and writes the results to SUITE-today.txt.
-play() {
-    build main
-    LD_LIBRARY_PATH=${library%/*} play_seeds "$folder/$1-today.txt" "$2" "$folder/main" "$1"
 }
 
 # judge_consumers SUITE COUNT: runs COUNT workloads, and checks the consumers' progress, with 0.2.4 as the baseline.

@@ -1,4 +1,4 @@
-// Transient messages in the reference broker. broker_model.hpp mixes them with faults, and ../../store/tests cuts the power.
+// Transient messages in the reference broker. broker_model.hpp mixes them with faults, and the store's tests cut the power.
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_TRANSIENTS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_TRANSIENTS_HPP
 
