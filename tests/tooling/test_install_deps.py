@@ -1,16 +1,31 @@
 """Runs scripts/install-deps.sh as a user other than root, with stand-ins for sudo and apt-get that only record their arguments."""
 
+import errno
 import os
 import pty
 import shutil
 import subprocess
 import tempfile
 import unittest
+from io import FileIO
 from pathlib import Path
 
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts/install-deps.sh"
 QUESTION = "queuecore needs these packages: valgrind\r\nInstall them with sudo apt-get? [Y/n] "
 CTRL_D = "\x04"
+
+
+def read_all(screen: FileIO) -> str:
+    """The kernel delivers a terminal's output asynchronously, so one read can miss some of it, even after the writer has exited."""
+    output = b""
+    try:
+        while chunk := screen.read(4096):
+            output += chunk
+    except OSError as error:
+        # Linux reports the end of a closed terminal's output as EIO.
+        if error.errno != errno.EIO:
+            raise
+    return output.decode()
 
 
 class InstallDepsTest(unittest.TestCase):
@@ -34,7 +49,7 @@ class InstallDepsTest(unittest.TestCase):
             run = subprocess.run([setsid, "--ctty", "--wait", bash, "-c", command.format(f"'{bash}' '{SCRIPT}' valgrind")],
                                  stdin=terminal, stdout=terminal, stderr=terminal, env={"PATH": str(self.programs)}, timeout=60, check=False)
             os.close(terminal)
-            shown = user.read(10_000).decode()
+            shown = read_all(user)
         return run.returncode, shown, "install" in self.log.read_text()
 
     def test_yes_is_the_default(self) -> None:
