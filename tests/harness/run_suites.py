@@ -5,6 +5,7 @@ Each `+` starts a new list of targets, called a lane. Lanes run in parallel, and
 so targets that write to the same build directory belong in the same lane. A failure does not stop the other targets.
 
 The test counts are parsed from the output of cargo, ctest, unittest, java/count_tests.py and `pass` in scripts/common.sh.
+The table is followed by the first failure of each failed target, because a long log is often cut to its last lines.
 If SUITE_RESULTS names a file, the results accumulate there, and the table includes those of earlier runs.
 """
 
@@ -22,6 +23,8 @@ from pathlib import Path
 
 OUTPUT_LOCK = threading.Lock()
 INTERRUPTED = threading.Event()
+# How our scripts, unittest, Maven, cargo, ctest and doctest report a failed test.
+FAILURE = re.compile(r"^ *FAILED\b|^(FAIL|ERROR): |^\[ERROR\] |(---|\.\.\.) FAILED$|Test +#\d+: .*\*\*\*|:\d+: (FATAL )?ERROR: ")
 
 
 @dataclass(frozen=True)
@@ -41,6 +44,7 @@ class Result:
     end: float
     cpu_seconds: float
     remark: str
+    first_failure: str
     counts: Counts
 
 
@@ -70,36 +74,38 @@ def show(target: str, line: str) -> None:
         print(f"[{target}] {line}", flush=True)
 
 
-def make(target: str) -> tuple[bool, Counts, float]:
-    """Runs a make target and streams its output. Returns whether it succeeded, its test counts and its CPU time."""
+def make(target: str) -> tuple[bool, Counts, str, float]:
+    """Runs a make target and streams its output. Returns whether it succeeded, its test counts, its first failure and its CPU time."""
     # Inherit the parent make's variables but not its flags, which can hide errors or name an unreachable job server.
     variables = os.environ.get("MAKEFLAGS", "").partition(" -- ")[2]
     environment = {**os.environ, "MAKEFLAGS": f"--no-print-directory -- {variables}"}
     environment.pop("SUITE_RESULTS", None)
-    counts = Counts()
+    counts, first_failure = Counts(), ""
     with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace") as process:
         assert process.stdout
         for line in process.stdout:
             show(target, line.rstrip())
             counts += count_line(line)
+            if not first_failure and FAILURE.search(line):
+                first_failure = line.strip()
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
     # unittest counts each subtest that fails or is skipped, so its corrections can exceed the number of tests.
     counts = replace(counts, passed=max(counts.passed, 0))
-    return process.returncode == 0, counts, usage.ru_utime + usage.ru_stime
+    return process.returncode == 0, counts, first_failure, usage.ru_utime + usage.ru_stime
 
 
 def run_suite(target: str) -> Result:
     """Runs one make target. A build error, a crash or a `test-` target that runs no test counts as one failure."""
     show(target, f"make {target}")
     start = time.monotonic()
-    has_succeeded, counts, cpu_seconds = make(target)
+    has_succeeded, counts, first_failure, cpu_seconds = make(target)
     remark = f", {counts.skipped} skipped" if counts.skipped else ""
     if not has_succeeded and counts.failed == 0:
         counts, remark = counts + Counts(failed=1), ": it ended with an error"
     elif counts == Counts() and target.startswith("test-"):
         counts, remark = Counts(failed=1), ": it ran no test"
-    return Result(target, start, time.monotonic(), cpu_seconds, remark, counts)
+    return Result(target, start, time.monotonic(), cpu_seconds, remark, first_failure, counts)
 
 
 def run_lane(targets: list[str]) -> list[Result]:
@@ -121,7 +127,7 @@ def accumulate(file: Path, results: list[Result]) -> list[Result]:
     with file.open("a") as output:
         output.writelines(json.dumps(astuple(result)) + "\n" for result in results)
     rows = map(json.loads, file.read_text().splitlines())
-    return [Result(target, start, end, cpu, remark, Counts(*counts)) for target, start, end, cpu, remark, counts in rows]
+    return [Result(target, start, end, cpu, remark, failure, Counts(*counts)) for target, start, end, cpu, remark, failure, counts in rows]
 
 
 def print_table(results: list[Result]) -> None:
@@ -132,6 +138,9 @@ def print_table(results: list[Result]) -> None:
         print(f"{result.target:<20}{result.end - result.start:>7.0f} s{result.cpu_seconds:>7.0f} s{outcome}")
     elapsed = max(result.end for result in results) - min(result.start for result in results)
     print(f"{'total':<20}{elapsed:>7.0f} s{sum(result.cpu_seconds for result in results):>7.0f} s")
+    for result in results:
+        if result.counts.failed and result.first_failure:
+            print(f"First failure in {result.target}: {result.first_failure}")
     total = sum((result.counts for result in results), Counts())
     print(f"{total.passed} passed, {total.failed} failed")
 

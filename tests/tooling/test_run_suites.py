@@ -18,6 +18,7 @@ mixed: ; @echo 'Ran 9 tests in 0.1s'; echo 'FAILED (errors=1, skipped=2, expecte
 subtests: ; @echo 'Ran 1 test in 0.1s'; echo 'OK (skipped=3)'
 maven: ; @'{TOP}/java/count_tests.py' report.xml truncated.xml; false
 script: ; @echo 'ok  one'; echo 'SKIPPED: another'
+reports: ; @echo 'ok  one'; echo "$$LINE"; echo 'FAILED: a later test'; exit $$STATUS
 word := default
 overridden: ; @test $(word) = other && echo 'ok  one'
 test-nothing lint: ; @true
@@ -37,11 +38,15 @@ class RunSuitesTest(unittest.TestCase):
         (self.directory / "report.xml").write_text(REPORT)
         (self.directory / "truncated.xml").write_text(REPORT[:20])
 
+    def run_suites(self, targets: str, **variables: str) -> "subprocess.CompletedProcess[str]":
+        return subprocess.run([TOP / "tests/harness/run_suites.py", *targets.split()], cwd=self.directory, env={**os.environ, **variables},
+                              capture_output=True, text=True, check=False)
+
     def check(self, targets: str, status: int, table: list[str], **variables: str) -> None:
         """Every row of the table must have two durations, which the expected rows leave out."""
-        run = subprocess.run([TOP / "tests/harness/run_suites.py", *targets.split()], cwd=self.directory, env={**os.environ, **variables},
-                             capture_output=True, text=True, check=False)
+        run = self.run_suites(targets, **variables)
         _header, *rows, last_line = run.stdout.rpartition("\n\n")[2].splitlines()
+        rows = [row for row in rows if not row.startswith("First failure in ")]
         durations = r" +\d+ s +\d+ s *"
         for row in rows:
             self.assertRegex(row, durations)
@@ -71,6 +76,23 @@ class RunSuitesTest(unittest.TestCase):
 
     def test_only_a_test_suite_has_to_run_tests(self) -> None:
         self.check("lint test-nothing", 1, ["lint", "test-nothing 0 passed, 1 failed: it ran no test", "total", "0 passed, 1 failed"])
+
+    def test_the_end_of_the_output_names_the_first_failure(self) -> None:
+        for line in ["FAIL: test_a (test_b.B.test_a)", "ERROR: test_a (test_b.B.test_a)", "usage::threads::a --- FAILED",
+                     "test usage::threads::a ... FAILED", "10/10 Test #10: b.c ....***Timeout 120.00 sec", "FAILED: a check",
+                     "FAILED after 3 tests, in line 7 of run.sh: false", "[ERROR]   HistoryTest.expires:31 expected: <1> but was: <2>",
+                     "a_test.cpp:7: ERROR: CHECK( false ) is NOT correct!", "a_test.cpp:7: FATAL ERROR: REQUIRE( false ) is NOT correct!"]:
+            with self.subTest(line):
+                file = self.directory / "results"
+                file.write_text("")
+                self.run_suites("reports", LINE=line, STATUS="1", SUITE_RESULTS=str(file))
+                output = self.run_suites("lint", SUITE_RESULTS=str(file)).stdout
+                self.assertEqual(output.splitlines()[-2], f"First failure in reports: {line}")
+
+    def test_a_suite_that_passes_may_print_the_failures_that_it_expects(self) -> None:
+        run = self.run_suites("reports", LINE="ERROR: expected", STATUS="0")
+        self.assertEqual(run.returncode, 0)
+        self.assertNotIn("First failure", run.stdout)
 
     def test_lanes_run_in_parallel(self) -> None:
         os.mkfifo(self.directory / "pipe")
