@@ -3,6 +3,7 @@
 import errno
 import os
 import pty
+import select
 import shutil
 import subprocess
 import tempfile
@@ -16,16 +17,20 @@ CTRL_D = "\x04"
 
 
 def read_all(screen: FileIO) -> str:
-    """The kernel delivers a terminal's output asynchronously, so one read can miss some of it, even after the writer has exited."""
+    """Reads until every process has closed the terminal.
+
+    The kernel delivers the output asynchronously, so a single read can miss some of it, even after the writer has exited.
+    """
     output = b""
-    try:
-        while chunk := screen.read(4096):
-            output += chunk
-    except OSError as error:
-        # Linux reports the end of a closed terminal's output as EIO.
-        if error.errno != errno.EIO:
+    while select.select([screen], [], [], 60)[0]:
+        try:
+            output += screen.read(4096)
+        except OSError as error:
+            # Linux reports the end of a closed terminal's output as EIO.
+            if error.errno == errno.EIO:
+                return output.decode()
             raise
-    return output.decode()
+    raise AssertionError(f"a process keeps the terminal open after printing {output!r}")
 
 
 class InstallDepsTest(unittest.TestCase):
