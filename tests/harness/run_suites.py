@@ -5,7 +5,8 @@ Each `+` starts a new list of targets, called a lane. Lanes run in parallel, and
 so targets that write to the same build directory belong in the same lane. A failure does not stop the other targets.
 
 The test counts are parsed from the output of cargo, ctest, unittest, java/count_tests.py and `pass` in scripts/common.sh.
-The table is followed by the first failure of each failed target, because a long log is often cut to its last lines.
+Because a long log is often cut to its last lines, the table is followed by an excerpt from each failed target's output,
+which ends at the first line that looks like a failure.
 If SUITE_RESULTS names a file, the results accumulate there, and the table includes those of earlier runs.
 """
 
@@ -16,6 +17,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import astuple, dataclass, replace
 from itertools import groupby
@@ -23,8 +25,11 @@ from pathlib import Path
 
 OUTPUT_LOCK = threading.Lock()
 INTERRUPTED = threading.Event()
-# How our scripts, unittest, Maven, cargo, ctest and doctest report a failed test.
-FAILURE = re.compile(r"^ *FAILED\b|^(FAIL|ERROR): |^\[ERROR\] |(---|\.\.\.) FAILED$|Test +#\d+: .*\*\*\*|:\d+: (FATAL )?ERROR: ")
+# Matches failures in the output of the test frameworks, the compilers and our scripts. The asterisks are those of ctest
+# and of make, so every failed target has a match. Maven's two headings are left out because the details follow them.
+FAILURE = re.compile(r"\bFAILED\b|\b(FAIL|ERROR|error)(\[\w+\])?: |^\[ERROR\] (?!Tests run|COMPILATION)|\*\*\*")
+# A C++ test that aborts prints its name and its failed check a few lines before the runner reports the failure.
+EXCERPT_LINES = 4
 
 
 @dataclass(frozen=True)
@@ -80,14 +85,15 @@ def make(target: str) -> tuple[bool, Counts, str, float]:
     variables = os.environ.get("MAKEFLAGS", "").partition(" -- ")[2]
     environment = {**os.environ, "MAKEFLAGS": f"--no-print-directory -- {variables}"}
     environment.pop("SUITE_RESULTS", None)
-    counts, first_failure = Counts(), ""
+    counts, first_failure, recent = Counts(), "", deque[str](maxlen=EXCERPT_LINES)
     with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace") as process:
         assert process.stdout
         for line in process.stdout:
             show(target, line.rstrip())
             counts += count_line(line)
+            recent.append(f"    {line.strip()[:200]}")
             if not first_failure and FAILURE.search(line):
-                first_failure = line.strip()
+                first_failure = "\n".join(recent)
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
     # unittest counts each subtest that fails or is skipped, so its corrections can exceed the number of tests.
@@ -140,7 +146,7 @@ def print_table(results: list[Result]) -> None:
     print(f"{'total':<20}{elapsed:>7.0f} s{sum(result.cpu_seconds for result in results):>7.0f} s")
     for result in results:
         if result.counts.failed and result.first_failure:
-            print(f"First failure in {result.target}: {result.first_failure}")
+            print(f"First failure in {result.target}:\n{result.first_failure}")
     total = sum((result.counts for result in results), Counts())
     print(f"{total.passed} passed, {total.failed} failed")
 

@@ -18,7 +18,7 @@ mixed: ; @echo 'Ran 9 tests in 0.1s'; echo 'FAILED (errors=1, skipped=2, expecte
 subtests: ; @echo 'Ran 1 test in 0.1s'; echo 'OK (skipped=3)'
 maven: ; @'{TOP}/java/count_tests.py' report.xml truncated.xml; false
 script: ; @echo 'ok  one'; echo 'SKIPPED: another'
-reports: ; @echo 'ok  one'; echo "$$LINE"; echo 'FAILED: a later test'; exit $$STATUS
+reports: ; @echo 'ok  one'; echo "$$OUTPUT"; exit $$STATUS
 word := default
 overridden: ; @test $(word) = other && echo 'ok  one'
 test-nothing lint: ; @true
@@ -46,7 +46,7 @@ class RunSuitesTest(unittest.TestCase):
         """Every row of the table must have two durations, which the expected rows leave out."""
         run = self.run_suites(targets, **variables)
         _header, *rows, last_line = run.stdout.rpartition("\n\n")[2].splitlines()
-        rows = [row for row in rows if not row.startswith("First failure in ")]
+        rows = [row for row in rows if not row.startswith(("First failure in ", "    "))]
         durations = r" +\d+ s +\d+ s *"
         for row in rows:
             self.assertRegex(row, durations)
@@ -77,20 +77,22 @@ class RunSuitesTest(unittest.TestCase):
     def test_only_a_test_suite_has_to_run_tests(self) -> None:
         self.check("lint test-nothing", 1, ["lint", "test-nothing 0 passed, 1 failed: it ran no test", "total", "0 passed, 1 failed"])
 
-    def test_the_end_of_the_output_names_the_first_failure(self) -> None:
+    def test_the_end_of_the_output_repeats_the_first_failure(self) -> None:
         for line in ["FAIL: test_a (test_b.B.test_a)", "ERROR: test_a (test_b.B.test_a)", "usage::threads::a --- FAILED",
-                     "test usage::threads::a ... FAILED", "10/10 Test #10: b.c ....***Timeout 120.00 sec", "FAILED: a check",
-                     "FAILED after 3 tests, in line 7 of run.sh: false", "[ERROR]   HistoryTest.expires:31 expected: <1> but was: <2>",
-                     "a_test.cpp:7: ERROR: CHECK( false ) is NOT correct!", "a_test.cpp:7: FATAL ERROR: REQUIRE( false ) is NOT correct!"]:
+                     "error: test failed, to rerun pass `--lib`", "error[E0425]: cannot find value", "a.c:1:9: error: unused variable",
+                     "10/10 Test #10: b.c ....***Timeout 120.00 sec", "a_test.cpp:7: ERROR: CHECK( false ) is NOT correct!",
+                     "[ERROR] org.queuecore.ATest.b <<< FAILURE!", "FAILED after 3 tests", "3 FAILED: hangs (first: seed 12)"]:
             with self.subTest(line):
-                file = self.directory / "results"
-                file.write_text("")
-                self.run_suites("reports", LINE=line, STATUS="1", SUITE_RESULTS=str(file))
-                output = self.run_suites("lint", SUITE_RESULTS=str(file)).stdout
-                self.assertEqual(output.splitlines()[-2], f"First failure in reports: {line}")
+                output = self.run_suites("reports lint", OUTPUT=f"1\n2\n3\n4\n{line}\nFAILED: a later test", STATUS="1").stdout
+                self.assertEqual(output.splitlines()[-6:-1], ["First failure in reports:", "    2", "    3", "    4", f"    {line}"])
+
+    def test_a_failure_in_an_unknown_format_is_repeated_by_a_later_run(self) -> None:
+        file = str(self.directory / "results")
+        self.run_suites("reports", OUTPUT="seed 2 differs", STATUS="1", SUITE_RESULTS=file)
+        self.assertIn("    seed 2 differs\n", self.run_suites("lint", SUITE_RESULTS=file).stdout)
 
     def test_a_suite_that_passes_may_print_the_failures_that_it_expects(self) -> None:
-        run = self.run_suites("reports", LINE="ERROR: expected", STATUS="0")
+        run = self.run_suites("reports", OUTPUT="ERROR: expected", STATUS="0")
         self.assertEqual(run.returncode, 0)
         self.assertNotIn("First failure", run.stdout)
 
