@@ -174,6 +174,10 @@ class Broker:
                 raise AssertionError(f"the broker has not logged {text!r}")
             time.sleep(0.01)
 
+    def has_been_full(self) -> bool:
+        """Returns whether the broker has ever logged that a full store pauses its producers."""
+        return "producers are paused" in self.stderr
+
     def disk_usage(self) -> int:
         """Returns the bytes allocated to the files in the data directory."""
         used = 0
@@ -230,12 +234,9 @@ class BrokerTest(unittest.TestCase):
     def fill(self, broker: Broker, queue: str, size: int) -> tuple[Client, int]:
         """Publishes until the store is full. Returns the producer and the number of confirmed messages."""
         producer = broker.connect()
-        least, most = -(-broker.disk // (4 * size)), 2 * broker.disk // size
-        # A full store can only be recognized by a pause in the receipts. The short timeout applies after the guaranteed
-        # capacity has been reached, so that a slow commit cannot fail the test.
-        count = producer.publish_until_stopped(queue, 0, least, size=size, window=20)
+        most = 2 * broker.disk // size
+        count = producer.publish_until_stopped(queue, 0, most, size=size, window=20, is_paused=broker.has_been_full)
         self.assertGreaterEqual(count * size, broker.disk / 4, "the store holds less than a quarter of the disk limit")
-        count = producer.publish_until_stopped(queue, least, most, size=size, window=20, timeout=0.7)
         self.assertLess(count, most, "the disk limit did not stop the producer")
         self.assert_disk_bounded(broker)
         return producer, count

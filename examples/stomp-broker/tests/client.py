@@ -22,6 +22,8 @@ KIB = 1 << 10
 MIB = 1 << 20
 # Seconds to wait for something that must happen. This only turns a hang into a failure.
 TIMEOUT = 60.0
+# Seconds without a receipt after which a producer may be paused. A slow commit can take as long.
+_PAUSE = 0.7
 
 _ESCAPES = {"\\": "\\\\", "\n": "\\n", "\r": "\\r", ":": "\\c"}
 _UNESCAPES = {escaped: plain for plain, escaped in _ESCAPES.items()}
@@ -234,9 +236,12 @@ class Client:
         *,
         with_id: bool = False,
         window: int = 100,
-        timeout: float = TIMEOUT,
+        is_paused: Callable[[], bool] | None = None,
     ) -> Client:
-        """Sends the messages, with at most `window` of them unconfirmed, and waits for all their receipts."""
+        """Sends the messages, with at most `window` of them unconfirmed, and waits for all their receipts.
+
+        With `is_paused`, it raises TimeoutError only if the receipts stop and that function confirms the pause.
+        """
         remaining, unconfirmed = iter(numbers), 0
         while True:
             for number in itertools.islice(remaining, window - unconfirmed):
@@ -244,7 +249,13 @@ class Client:
                 unconfirmed += 1
             if unconfirmed == 0:
                 return self
-            self.confirmed.add(int(self.expect("RECEIPT", timeout).headers["receipt-id"]))
+            try:
+                receipt = self.expect("RECEIPT", _PAUSE if is_paused else TIMEOUT)
+            except TimeoutError:
+                if is_paused and not is_paused():
+                    continue
+                raise
+            self.confirmed.add(int(receipt.headers["receipt-id"]))
             unconfirmed -= 1
 
     def publish_until_stopped(
@@ -256,7 +267,7 @@ class Client:
         size: int = 16,
         with_id: bool = False,
         window: int = 100,
-        timeout: float = TIMEOUT,
+        is_paused: Callable[[], bool] | None = None,
     ) -> int:
         """Publishes consecutive numbers until it reaches `end`, the connection closes or a receipt times out.
 
@@ -264,7 +275,7 @@ class Client:
         """
         numbers = itertools.count(first) if end is None else range(first, end)
         with contextlib.suppress(Closed, TimeoutError):
-            self.publish(queue, numbers, size, with_id=with_id, window=window, timeout=timeout)
+            self.publish(queue, numbers, size, with_id=with_id, window=window, is_paused=is_paused)
         return next(number for number in itertools.count(first) if number not in self.confirmed)
 
     def flood(self, queue: str, size: int) -> None:

@@ -66,7 +66,7 @@ class Log(BrokerTest):
             broker.connect().publish(new_queue(), range(10))
         broker.kill()
         broker.start()
-        broker.connect().publish_until_stopped(producer_queue, size=1000, timeout=0.5)
+        broker.connect().publish_until_stopped(producer_queue, size=1000, is_paused=broker.has_been_full)
         broker.wait_for_log(rf'the largest queues are "/queue/odrers\nerror: \u{{1b}}[2J" (2.7 MiB), "{producer_queue}"')
 
     def test_a_pipe_that_nobody_reads_does_not_block_the_broker(self) -> None:
