@@ -6,6 +6,7 @@ The environment variable STOMP_BROKER names the executable. It is started as
 
 and must print a line containing "listening" to standard output once it accepts connections. Clients connect without
 a login. Destinations have the form /queue/NAME, and the broker creates a queue when it is first used.
+When the store is full, the broker must write "producers are paused until" to standard error.
 """
 
 from __future__ import annotations
@@ -176,7 +177,7 @@ class Broker:
 
     def has_been_full(self) -> bool:
         """Returns whether the broker has ever logged that a full store pauses its producers."""
-        return "producers are paused" in self.stderr
+        return "producers are paused until" in self.stderr
 
     def disk_usage(self) -> int:
         """Returns the bytes allocated to the files in the data directory."""
@@ -232,11 +233,17 @@ class BrokerTest(unittest.TestCase):
         return broker
 
     def fill(self, broker: Broker, queue: str, size: int) -> tuple[Client, int]:
-        """Publishes until the store is full. Returns the producer and the number of confirmed messages."""
+        """Publishes until the store is full. Returns the producer and the number of confirmed messages.
+
+        After a slow commit, the store can hold up to 20 more messages, whose receipts had not arrived yet.
+        """
         producer = broker.connect()
-        most = 2 * broker.disk // size
-        count = producer.publish_until_stopped(queue, 0, most, size=size, window=20, is_paused=broker.has_been_full)
+        least, most = -(-broker.disk // (4 * size)), 2 * broker.disk // size
+        # The broker can log the pause before it has committed what it accepted. So wait for every receipt until the
+        # guaranteed capacity has been reached, or a slow commit could fail the test.
+        count = producer.publish_until_stopped(queue, 0, least, size=size, window=20)
         self.assertGreaterEqual(count * size, broker.disk / 4, "the store holds less than a quarter of the disk limit")
+        count = producer.publish_until_stopped(queue, least, most, size=size, window=20, is_paused=broker.has_been_full)
         self.assertLess(count, most, "the disk limit did not stop the producer")
         self.assert_disk_bounded(broker)
         return producer, count

@@ -22,7 +22,7 @@ KIB = 1 << 10
 MIB = 1 << 20
 # Seconds to wait for something that must happen. This only turns a hang into a failure.
 TIMEOUT = 60.0
-# Seconds without a receipt after which a producer may be paused. A slow commit can take as long.
+# Seconds without a receipt after which publish() checks whether the producer is paused.
 _PAUSE = 0.7
 
 _ESCAPES = {"\\": "\\\\", "\n": "\\n", "\r": "\\r", ":": "\\c"}
@@ -249,14 +249,19 @@ class Client:
                 unconfirmed += 1
             if unconfirmed == 0:
                 return self
-            try:
-                receipt = self.expect("RECEIPT", _PAUSE if is_paused else TIMEOUT)
-            except TimeoutError:
-                if is_paused and not is_paused():
-                    continue
-                raise
+            receipt = self._receipt_unless(is_paused) if is_paused else self.expect("RECEIPT")
             self.confirmed.add(int(receipt.headers["receipt-id"]))
             unconfirmed -= 1
+
+    def _receipt_unless(self, is_paused: Callable[[], bool]) -> Frame:
+        deadline = time.monotonic() + TIMEOUT
+        while time.monotonic() < deadline:
+            try:
+                return self.expect("RECEIPT", _PAUSE)
+            except TimeoutError:
+                if is_paused():
+                    raise
+        raise AssertionError("the receipts have stopped, but the broker has not reported a pause")
 
     def publish_until_stopped(
         self,
