@@ -28,7 +28,8 @@ INTERRUPTED = threading.Event()
 # Matches failures in the output of the test frameworks, the compilers and our scripts. The asterisks are those of ctest
 # and of make, so every failed target has a match. Maven's two headings are left out because the details follow them.
 FAILURE = re.compile(r"\bFAILED\b|\b(FAIL|ERROR|error)(\[\w+\])?: |^\[ERROR\] (?!Tests run|COMPILATION)|\*\*\*")
-# A C++ test that aborts prints its name and its failed check a few lines before the runner reports the failure.
+# A C++ test that aborts prints its name and its failed check a few lines before a shell runner reports the failure.
+# ctest prints a program's output afterwards, so its excerpt names only the program.
 EXCERPT_LINES = 4
 
 
