@@ -52,22 +52,27 @@ check_rust() {
 
 # Checks that the old release's Java tests pass with the current jars without recompiling, and also compile with them.
 check_java() {
-    local module jar classpath options selection=()
+    local module suffix jar classpath options selection=()
     [[ -n ${RELEASES:-} ]] || selection=(--exclude-tag slow)
     quietly mvn --batch-mode -f java/pom.xml test-compile dependency:build-classpath \
-        -Dmdep.outputFile=target/classpath -DexcludeGroupIds=org.queuecore,org.ow2.asm
+        -Dmdep.outputFile=target/classpath -DexcludeGroupIds=org.queuecore
     quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$PWD" -Dmdep.stripVersion \
         -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
     for module in queuecore queuecore-activemq; do
         ! is_repeat "java/$module/src/test" || continue
         jar=$today/java/$module/target/$module-$version.jar
         classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/classpath")
-        options=(-Xcheck:jni)
-        [[ $module == queuecore ]] || options=("-javaagent:$jar" "-Dagent=$jar")
-        # Exclude InstalledBrokerIT, because it follows the old release's manual, which names the old jar.
-        quietly "$with_timeout" java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
-            org.junit.platform.console.ConsoleLauncher execute --scan-classpath "java/$module/target/test-classes" \
-            --include-classname '.*(Test|IT)' --exclude-classname '.*InstalledBrokerIT' "${selection[@]}" --fail-if-no-tests
+        # As in Maven, unit tests (*Test) run without the agent, and integration tests (*IT) with it.
+        for suffix in Test IT; do
+            [[ -n $(find "java/$module/src/test" -name "*$suffix.java") ]] || continue
+            options=(-Xcheck:jni)
+            [[ $module == queuecore || $suffix == Test ]] || options=("-javaagent:$jar" "-Dagent=$jar")
+            # Exclude InstalledBrokerIT, because it follows the old release's manual, which names the old jar.
+            quietly "$with_timeout" java -ea "${options[@]}" -cp "$PWD/java/$module/target/test-classes:$classpath" \
+                org.junit.platform.console.ConsoleLauncher execute --scan-classpath "java/$module/target/test-classes" \
+                --include-classname ".*$suffix" --exclude-classname '.*InstalledBrokerIT' "${selection[@]}" --fail-if-no-tests
+        done
+        # JUnit silently skips a class that it cannot load, so this also catches a dependency that is missing here.
         find "java/$module/src/test" -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled
     done
 }
