@@ -54,17 +54,20 @@ check_rust() {
 check_java() {
     local module suffix jar classpath options selection=()
     [[ -n ${RELEASES:-} ]] || selection=(--exclude-tag slow)
+    # As in Maven, unit tests (*Test) run with ASM and without the agent. Integration tests (*IT) run with the agent and
+    # without ASM, because the agent's jar must contain everything that it needs.
     quietly mvn --batch-mode -f java/pom.xml test-compile dependency:build-classpath \
-        -Dmdep.outputFile=target/classpath -DexcludeGroupIds=org.queuecore
+        -Dmdep.outputFile=target/Test.classpath -DexcludeGroupIds=org.queuecore
+    quietly mvn --batch-mode -f java/pom.xml test-compile dependency:build-classpath \
+        -Dmdep.outputFile=target/IT.classpath -DexcludeGroupIds=org.queuecore,org.ow2.asm
     quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$PWD" -Dmdep.stripVersion \
         -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
     for module in queuecore queuecore-activemq; do
         ! is_repeat "java/$module/src/test" || continue
         jar=$today/java/$module/target/$module-$version.jar
-        classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/classpath")
-        # As in Maven, unit tests (*Test) run without the agent, and integration tests (*IT) with it.
         for suffix in Test IT; do
             [[ -n $(find "java/$module/src/test" -name "*$suffix.java") ]] || continue
+            classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/$suffix.classpath")
             options=(-Xcheck:jni)
             [[ $module == queuecore || $suffix == Test ]] || options=("-javaagent:$jar" "-Dagent=$jar")
             # Exclude InstalledBrokerIT, because it follows the old release's manual, which names the old jar.
@@ -72,7 +75,8 @@ check_java() {
                 org.junit.platform.console.ConsoleLauncher execute --scan-classpath "java/$module/target/test-classes" \
                 --include-classname ".*$suffix" --exclude-classname '.*InstalledBrokerIT' "${selection[@]}" --fail-if-no-tests
         done
-        # JUnit silently skips a class that it cannot load, so this also catches a dependency that is missing here.
+        # Compiling also detects a missing dependency, for which JUnit would silently skip the test class.
+        classpath=$jar:junit-platform-console-standalone.jar:$(<"java/$module/target/Test.classpath")
         find "java/$module/src/test" -name '*.java' -print0 | quietly xargs -0 javac -proc:none -cp "$classpath" -d recompiled
     done
 }
