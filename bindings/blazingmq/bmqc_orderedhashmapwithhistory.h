@@ -1,5 +1,5 @@
 // BlazingMQ's bmqc::OrderedHashMapWithHistory on top of queuecore: the same interface, without the long
-// cleanup pauses. docs/blazingmq.md tells how to build BlazingMQ with it.
+// cleanup pauses. bindings/blazingmq/README.md tells how to build BlazingMQ with it.
 //
 // All memory comes from the map's bslma::Allocator, and a call that throws changes nothing. The class differs from the
 // original as follows:

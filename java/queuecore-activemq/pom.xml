@@ -169,7 +169,7 @@
             <agent>${agent}</agent>
             <activemq.home>${project.build.directory}/dependency/apache-activemq-5.18.3</activemq.home>
             <slow>${slow}</slow>
-            <docs>${project.basedir}/../../docs</docs>
+            <readme>${project.basedir}/README.md</readme>
             <org.slf4j.simpleLogger.defaultLogLevel>error</org.slf4j.simpleLogger.defaultLogLevel>
           </systemPropertyVariables>
         </configuration>

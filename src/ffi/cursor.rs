@@ -13,7 +13,7 @@ use std::ffi::{c_int, c_void};
 
 /// A bare cursor, which decides which messages of one stored queue are in memory. Prefer a qc_group, which owns the
 /// cursors of many queues, and evicts their caches for you. Most functions below have a qc_group_ counterpart of the
-/// same name. qc_group defines the terms, and docs/bare-cursors.md explains what you must do without a group.
+/// same name. qc_group defines the terms, and examples/bare-cursors.md explains what you must do without a group.
 pub struct qc_cursor(());
 
 impl Opaque for qc_cursor {

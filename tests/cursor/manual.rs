@@ -1,4 +1,4 @@
-//! Worked cases for the rules in `policy.md`, `at-the-limit.md` and `bare-cursors.md` in `docs`.
+//! Worked cases for the rules in `docs/policy.md`, `docs/at-the-limit.md` and `examples/bare-cursors.md`.
 //! The case for whole pages is in `page_sizes.rs`.
 
 use crate::broker::{KIB, MIB, Queue, borrowed, empty_queues, holding};

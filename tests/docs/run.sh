@@ -23,7 +23,7 @@ readme_commands_run() (
 is_each_test_directory_in_the_manual() {
     local directory status=0
     for directory in tests/*/; do
-        grep -q "^| [^|]*\`$(basename "$directory")\`" docs/testing.md || { echo "docs/testing.md does not list $directory" && status=1; }
+        grep -q "^| [^|]*\`$(basename "$directory")\`" tests/README.md || { echo "tests/README.md does not list $directory" && status=1; }
     done
     return $status
 }

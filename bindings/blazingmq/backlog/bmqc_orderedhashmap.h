@@ -1,6 +1,6 @@
 // Lets the bmqc::OrderedHashMaps in which a BlazingMQ broker keeps its messages grow by one bucket per insert. The
-// original rehashes all elements at once, which stalls a queue with a large backlog. docs/blazingmq.md tells how to
-// build BlazingMQ with this header.
+// original rehashes all elements at once, which stalls a queue with a large backlog. bindings/blazingmq/README.md
+// tells how to build BlazingMQ with this header.
 //
 // This is plain C++ and needs no libqueuecore. queuecore's history was no faster here, and it compares keys by their
 // bytes, which is wrong for the key of a record: that key has padding.

@@ -103,7 +103,7 @@ public final class BrokerBench {
      *
      * <p>Arguments: "topic", "limit" for producers that the broker blocks, "queue" for
      * persistent queues in a KahaDB that does not wait for the disk, or "synced" for one that does; producers.
-     * {@code -Duncached=true} sets the policy that docs/activemq.md recommends.
+     * {@code -Duncached=true} sets the policy that queuecore-activemq/README.md recommends.
      */
     public static void main(String[] args) throws Exception {
         boolean isAtLimit = args[0].equals("limit");

@@ -20,7 +20,7 @@ import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 import org.queuecore.NativeLibrary;
 
-/** ActiveMQ as its users run it: an unpacked archive of 5.18, its own scripts, and the commands in docs/activemq.md. */
+/** ActiveMQ as its users run it: an unpacked archive of 5.18, its own scripts, and the commands in the agent's README. */
 @Timeout(300)
 @Tag("slow")
 class InstalledBrokerIT {
@@ -49,7 +49,7 @@ class InstalledBrokerIT {
     }
 
     private void runBlockOfPage(int index) throws Exception {
-        String page = Files.readString(Path.of(System.getProperty("docs"), "activemq.md"));
+        String page = Files.readString(Path.of(System.getProperty("readme")));
         shell(page.split("```sh\n")[index + 1].split("```")[0]);
     }
 

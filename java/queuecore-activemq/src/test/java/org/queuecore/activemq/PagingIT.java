@@ -23,7 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInfo;
 
 /**
- * Reproduces each stall described in docs/activemq.md. A stall must disappear in the paging modes that fix it, and
+ * Reproduces each stall described in the agent's README. A stall must disappear in the paging modes that fix it, and
  * still occur in the other modes. {@code -Dfigures=true} prints the measured counts.
  */
 class PagingIT extends PagingFixture {

@@ -256,7 +256,7 @@ enum Scenario {
     }
 
     /**
-     * Returns the score that {@code paging=true} must reach. Apart from the drawbacks listed in docs/activemq.md, that
+     * Returns the score that {@code paging=true} must reach. Apart from the drawbacks listed in the agent's README, that
      * mode must reach the better of stock ActiveMQ's two scores, with and without its cache.
      */
     int goalOfModeTrue(double fill, int unchanged, int withoutCache) {
