@@ -1,5 +1,6 @@
 //! The quota in `docs/policy.md`, and the table of fills in `docs/cursor.md`.
 //! The pages at 70 % are in `pages.rs`, and the evictions at 85 % in `evictions.rs`.
+//! It also checks what the manual says about a repeated `open`, and about a removal during a read.
 
 use crate::broker::{Host, KIB, MIB, filled};
 use queuecore::Shared;
@@ -70,5 +71,37 @@ fn from_95_percent_on_pages_are_borrowed_and_the_rest_is_left_to_producers() {
         host.pull(queue, 1);
         assert_eq!(broker.detailed_stats().borrowed_bytes, borrowed_messages * MESSAGE);
         broker.try_reserve(5 * MIB).unwrap();
+    }
+}
+
+#[test]
+fn each_opened_range_is_read_separately() {
+    for (length, pages) in [(100, vec![100]), (25, vec![25; 4])] {
+        let mut host = Host::new(&filled(LIMIT, 0));
+        let queue = host.add(KIB);
+        for last in (length..=100).step_by(length as usize) {
+            host.group.open(queue, last - length + 1, last).unwrap();
+        }
+        assert_eq!(host.hold(queue, 1_000), Vec::from_iter(1..=100));
+        assert_eq!(host.journal(queue).pages, pages);
+    }
+}
+
+#[test]
+fn a_read_in_progress_does_not_bring_removed_messages_back() {
+    for removed in [vec![200, 1, 77], Vec::from_iter(1..=200)] {
+        let mut host = Host::new(&filled(LIMIT, 0));
+        let queue = host.add(KIB);
+        host.group.open_counted(queue, 1, 300, 300).unwrap();
+        host.journal(queue).is_asynchronous = true;
+        assert_eq!(host.pull(queue, 1), []);
+        assert_eq!(host.journal(queue).pages, [200], "the query has loaded the rows before their removal");
+
+        removed.iter().for_each(|sequence| host.group.remove_message(queue, *sequence).unwrap());
+        host.finish_read(queue);
+        host.journal(queue).is_asynchronous = false;
+        let remaining = (1..=300).filter(|sequence| !removed.contains(sequence));
+        assert_eq!(host.hold(queue, 1_000), Vec::from_iter(remaining));
+        assert_eq!(host.group.missing_messages(), 0);
     }
 }
