@@ -351,7 +351,8 @@ pub unsafe extern "C" fn qc_cursor_requeue(cursor: *mut qc_cursor, sequence: u64
 /// backlog or in flight. If it is in flight, free its body when the consumer is done; ack will not find it.
 ///
 /// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later read
-/// would deliver the message, even if it is cached now.
+/// would deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue
+/// drops it from that page.
 ///
 /// An uncommitted write still requires qc_cursor_committed() or qc_cursor_aborted(). An uncommitted message is
 /// withdrawn as if it had been aborted, so only its row may be deleted later.

@@ -29,11 +29,10 @@
 //!   `admit` is additional.
 //! - **No starvation.** A queue with nothing in flight gets its next message however full the broker is, unless it has
 //!   a hard limit.
-//! - **Progress.** No queue waits indefinitely for the broker's memory, provided that unfinished batches and the memory
-//!   borrowed for stalled consumers add up to less than 5 % of the limit. A *batch* is a set of messages that a
-//!   consumer must receive before it acknowledges any; with a hard limit, even a single message counts as one. A
-//!   consumer is *stalled* if it does not acknowledge, or stops pulling without `consumers_left`. A message whose body
-//!   was released counts only its overhead, so batches can then be far larger than the limit.
+//! - **Progress beside hung consumers.** No consumer waits indefinitely for memory, if you limit each connection's
+//!   unsent bytes, report sent messages, call `tick`, set a reclaim percentage of at most 50, and keep the memory that
+//!   the group cannot reclaim below half of each limit. `docs/cursor.md` has the exact conditions, and
+//!   `docs/at-the-limit.md` the weaker guarantee for a broker that keeps its bodies.
 //! - **Headroom for producers.** Reads leave the last 5 % of the limit free, unless a single message is larger than
 //!   that.
 //! - **No cost without memory pressure.** While every tracker is below 70 % of its limit, the group evicts nothing and

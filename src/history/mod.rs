@@ -29,6 +29,29 @@
 //! history.gc(now, 1000); // call this from a timer
 //! # queuecore::Result::Ok(())
 //! ```
+//!
+//! # Memory
+//! IDs are stored in blocks in order of arrival, so an ID whose neighbours are gone uses 50 to 500 bytes, or up to 3 KB
+//! if fewer than one in 30,000 remain. A history that has shrunk keeps up to about 450 KiB until `gc` runs.
+//!
+//! A small history averages under 3,500 bytes with 10 IDs and under 7,500 with 100, including glibc's `malloc` overhead
+//! (`cargo test --test history take_little_memory`). Once IDs expire, it keeps about 2 KB for reuse until `gc` finds it
+//! unused. After a burst or a `readmit`, it can stay up to twice as large.
+//!
+//! A large history maps its memory directly, using a few hundred mappings for a billion IDs, unless you supply an
+//! allocator or pass `Heap::default()` instead of `Heap::system()`. Under `mlockall`, only the pages in use are locked,
+//! but whole mappings count towards `RLIMIT_MEMLOCK`.
+//!
+//! # Clocks
+//! Use one monotonic clock for all calls. If the times are wrong, the history behaves as follows:
+//!
+//! | Clock error | Effect |
+//! |---|---|
+//! | `now` is too early, as from a delayed timer | No ID is removed early. |
+//! | `now` is too late | IDs are removed early: up to four per insert, and as many as you allow in `gc`. |
+//! | The clock wraps or restarts | An ID more than a window plus a day in the future counts as expired, so a retry of an acknowledged message gets through. It is removed once the new clock has run for a window. |
+//! | The clock restarts less than a day earlier | Old IDs stay until it has caught up. |
+//! | It jumps back by over one window, or there is a pause of over two | Each such event can cost 100 bytes while its IDs remain. After 4 million, inserts fail with `Error::Full`. |
 
 // # For those who change it
 // ```text

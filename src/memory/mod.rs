@@ -38,6 +38,11 @@ pub struct HostAllocator {
 /// The default is Rust's global allocator, and does not count its bytes. Give a [history](crate::history) a
 /// [`Heap::system`] instead, because the global allocator tends to keep the memory of a burst resident after the IDs
 /// have expired.
+///
+/// A custom allocator that counts its bytes in a tracker should use `increase`, because a refused `try_reserve` triggers
+/// evictions, and fails reads, pushes and waits. A tracker's allocator may count in that same tracker, but not while it
+/// holds its own lock, because counting can allocate. The global allocator must not count at all, since the library's
+/// locks use it.
 #[derive(Default)]
 pub struct Heap(Option<NonNull<Source>>);
 

@@ -1,4 +1,12 @@
 //! The library's own memory for the queues of a group. This is a program of its own, since it replaces the allocator.
+//!
+//! "Plan the memory" in `docs/tuning.md` has the common costs. These are the rarer ones, which no tracker counts:
+//! - The overhead per message rises from 32 to 55 bytes with out-of-order acknowledgements, and to 260 for pages of one
+//!   message or when nine in ten cached messages have been removed. An owning group also makes one allocation per body.
+//! - An idle queue with a fragmented backlog keeps up to 3 KB more, and one with missing messages about 500 bytes.
+//! - A queue remembers its rollbacks, and any messages purged behind an uncommitted write, until consumers have passed
+//!   them or it is purged. That takes 120 bytes, plus about 16 for each run of consecutive aborted messages, or several
+//!   times that after many removals.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use queuecore::Heap;

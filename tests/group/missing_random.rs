@@ -310,7 +310,7 @@ fn skipped_recovered_messages_are_counted() {
     assert_ne!(lost, 0, "no read has skipped a message");
 }
 
-/// It prints the figures in `docs/monitoring.md`.
+/// It prints how many losses the gauge counts, which `docs/monitoring.md` summarizes.
 #[test]
 #[cfg_attr(sample, ignore = "large scale")]
 fn expiry_rarely_hides_a_loss() {

@@ -167,14 +167,14 @@ fn mean_bytes(keys: u128) -> u64 {
     (1..=SEEDS).map(bytes_with).sum::<u64>() / SEEDS
 }
 
-/// The bound leaves room for `malloc`'s overhead within the manual's 3,500 bytes.
+/// The bound leaves room for `malloc`'s overhead within the documented 3,500 bytes.
 #[test]
 fn ten_keys_take_little_memory() {
     let bytes = mean_bytes(10);
     assert!(bytes <= 3200, "{bytes} bytes");
 }
 
-/// The bound leaves room for `malloc`'s overhead within the manual's 7,500 bytes.
+/// The bound leaves room for `malloc`'s overhead within the documented 7,500 bytes.
 #[test]
 fn a_hundred_keys_take_little_memory() {
     let bytes = mean_bytes(100);

@@ -9,7 +9,8 @@ use crate::group::Group;
 /// Removes a message from the queue after you have deleted it from the store, for example because it has expired.
 ///
 /// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later read
-/// would deliver the message, even if it is cached now.
+/// would deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue
+/// drops it from that page.
 ///
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
 /// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or

@@ -8,6 +8,14 @@
 //!
 //! Queues without consumers are evicted first. The largest caches of the others follow once the usage is at 70 % or has
 //! stopped falling (`rules::CatchUpPeriod`).
+//!
+//! A watermark is out of reach if it is below the sum of what remains:
+//! - The messages in flight, and about as much again in caches.
+//! - Up to a quarter of the limit in the caches of active consumers, including pages that were read ahead. At a queue's
+//!   own limit, this applies to stalled consumers too.
+//! - One message for each queue whose pull was waiting for it, even after `consumers_left`.
+//! - With `hard_limit`, the memory of hung reads.
+//! - Anything else that the tracker counts.
 
 use crate::cursor::{Evicted, Store};
 use crate::group::Group;

@@ -16,6 +16,14 @@
 //! reminder within two ticks. A producer can therefore wait one tick longer than a queue takes to become inactive.
 //!
 //! If evicting from queues with consumers was not enough, they are spared for a while (`rules::Backoff`).
+//!
+//! # Limits
+//! - Pages that were read ahead, and caches below 1 MiB whose queues have consumers and no backlog, are rarely evicted.
+//!   A producer can wait seconds for slow consumers to drain them.
+//! - A request that cannot fit evicts everything in vain, which makes one `tick` slow if there are very many queues.
+//! - Groups that tick out of phase can delay a large request by over 100 ticks.
+//! - Of the refused requests, only the smallest and the largest cause evictions. Read-ahead takes the memory back from a
+//!   producer that retries less than once per 100 ticks.
 
 use crate::cursor::Store;
 use crate::group::Group;

@@ -45,7 +45,7 @@
 //!
 //! The rest of `src/history` also calls a record a "message" or a "key", and the broker the "host". In the index and in
 //! [`Moves`], an "entry" is an item stored in a bucket or chunk, not a handle. "Row" in a name means a record, and
-//! `docs/reference.md` calls chunks "blocks". A "segment" in this code is an allocation of the index or of a pool,
+//! the public docs call chunks "blocks". A "segment" in this code is an allocation of the index or of a pool,
 //! never a chunk.
 //!
 //! # Threading

@@ -454,8 +454,9 @@ public final class UsageTracker implements AutoCloseable {
     }
 
     /**
-     * Lets a hold at this tracker wait at least so long for memory to be freed. If no consumer pauses longer, a
-     * {@link #reserve} that can fit is always served.
+     * Sets the minimum time for which this tracker keeps bytes set aside for a {@link #reserve} that makes no progress. If no
+     * consumer pauses for longer, a waiting reservation that can fit is eventually granted, provided that no {@link #admit},
+     * {@link #tryAdmit} or {@link #increase} keeps taking the bytes that are set aside.
      *
      * @param timeout zero, the default, lets the tracker guess from the pauses that it has seen
      * @throws IllegalArgumentException if it is negative
