@@ -61,7 +61,8 @@ struct Database {
     std::vector<Row> rows{};
 };
 
-// [store]
+// Tests a store's query. Pass that query and a synchronous insert into an empty store. It must return true for a
+// `page_bytes` of 1, 10,000 and 1,000,000. If your store only appends, change the loop to insert in ascending order.
 inline bool reads_every_row(const std::function<void(int queue, Sequence, const Body&)>& insert,
                             const std::function<void(Page&)>& select_from_queue_1, std::uint64_t page_bytes) {
     const auto body_of = [](Sequence sequence) { return sequence == 600 ? "" : '\0' + std::string(sequence, 'x'); };
@@ -87,7 +88,6 @@ inline bool reads_every_row(const std::function<void(int queue, Sequence, const 
     while (group.pull(queue, 100, check) > 0) {} // throws if a page is out of order
     return is_correct && expected == 12'000;
 }
-// [store]
 
 inline bool passes(Mistake mistake) {
     for (const std::uint64_t page_bytes : {1, 10'000, 1'000'000}) {
