@@ -41,8 +41,8 @@
 //!   any usage.
 //!
 //! The group also evicts cached messages for a producer whose reservation is waiting or was refused, and for a pending
-//! low-watermark notification. The manual describes which caches are evicted and how far, and states the guarantees in
-//! full.
+//! low-watermark notification. `docs/policy.md` describes which caches are evicted, and `docs/cursor.md` states the
+//! guarantees in full.
 
 // # Design
 // A cursor cannot reclaim memory from another one, so the first queues would fill a broker with prefetched pages, and

@@ -116,7 +116,7 @@ TEST_CASE("drain_of_short_backlogs_beside_other_memory") {
     expect(drain_time(load, 105));
 }
 
-// ---- Where equal quotas do better. docs/tuning.md has these figures, and the bounds keep them from getting worse.
+// ---- Where equal quotas do better. benches/README.md has these figures, and the bounds keep them from getting worse.
 
 // Pages of four quotas are evicted before their delivery, and the store has to read their rows twice.
 TEST_CASE("drain_with_evicted_pages") {

@@ -61,8 +61,9 @@ struct Database {
     std::vector<Row> rows{};
 };
 
-// Tests a store's query. Pass that query and a synchronous insert into an empty store. It must return true for a
-// `page_bytes` of 1, 10,000 and 1,000,000. If your store only appends, change the loop to insert in ascending order.
+// Tests a store's query. Pass a synchronous insert into an empty store, and a function that runs the query directly, without
+// the read pool. It must return true for a `page_bytes` of 1, 10,000 and 1,000,000, with a new store each time. If your store
+// only appends, change the loop to insert in ascending order.
 inline bool reads_every_row(const std::function<void(int queue, Sequence, const Body&)>& insert,
                             const std::function<void(Page&)>& select_from_queue_1, std::uint64_t page_bytes) {
     const auto body_of = [](Sequence sequence) { return sequence == 600 ? "" : '\0' + std::string(sequence, 'x'); };
