@@ -34,7 +34,8 @@ pub enum ReadCause {
     /// would have fit into the previous page. Until then, short pages usually count as the end of the backlog.
     StoreStopped,
     /// The read fetched new messages that were not cached, although their queue had consumers that kept up, because the
-    /// group's tracker or one above it was nearly full. A burst that needs several pages counts like any other backlog.
+    /// group's tracker or one above it was nearly full. This cause applies only if the read fetches that whole backlog;
+    /// the reads of a longer burst have the usual causes.
     NotCached,
 }
 

@@ -185,7 +185,7 @@ fn sequence_rule(argument: &str, value: i128) -> &'static str {
             "the sequence number of an actual message, because 2^64 - 1 is reserved"
         }
         "first" => {
-            "above every sequence number that the queue has had, so open ranges in ascending order, before the first push"
+            "above every sequence number that the queue has had, so call open with ascending ranges, before the first push"
         }
         "last" => "at least first",
         _ => {

@@ -36,7 +36,8 @@ pub const QC_READ_CAUSE_READ_FAILURE: c_int = 7;
 /// fit into the previous one. Until then, such pages usually count as the end of the backlog.
 pub const QC_READ_CAUSE_STORE_STOPPED: c_int = 8;
 /// The read fetched new messages that were not cached, although their queue had consumers that kept up, because the
-/// group's tracker or one above it was nearly full. A burst that needs several pages counts like any other backlog.
+/// group's tracker or one above it was nearly full. This cause applies only if the read fetches that whole backlog; the
+/// reads of a longer burst have the usual causes.
 pub const QC_READ_CAUSE_NOT_CACHED: c_int = 9;
 
 fn number_of(cause: ReadCause) -> c_int {

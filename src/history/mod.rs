@@ -47,11 +47,11 @@
 //!
 //! | Clock error | Effect |
 //! |---|---|
-//! | `now` is too early, as from a delayed timer | No ID is removed early. |
-//! | `now` is too late | IDs are removed early: up to four per insert, and as many as you allow in `gc`. |
+//! | `now` is in the past, for example from a delayed timer | No ID is removed early. |
+//! | `now` is in the future | IDs are removed early: up to four per insert, and as many as you allow in `gc`. |
 //! | The clock wraps or restarts | An ID more than a window plus a day in the future counts as expired, so a retry of an acknowledged message gets through. It is removed once the new clock has run for a window. |
 //! | The clock restarts less than a day earlier | Old IDs stay until it has caught up. |
-//! | It jumps back by over one window, or there is a pause of over two | Each such event can cost 100 bytes while its IDs remain. After 4 million, inserts fail with `Error::Full`. |
+//! | The clock jumps back by more than one window, or traffic pauses for more than two windows | Each such event can cost 100 bytes while its IDs remain. After 4 million, inserts fail with `Error::Full`. |
 
 // # For those who change it
 // ```text

@@ -39,10 +39,10 @@ pub struct HostAllocator {
 /// [`Heap::system`] instead, because the global allocator tends to keep the memory of a burst resident after the IDs
 /// have expired.
 ///
-/// A custom allocator that counts its bytes in a tracker should use `increase`, because a refused `try_reserve` triggers
-/// evictions, and fails reads, pushes and waits. A tracker's allocator may count in that same tracker, but not while it
-/// holds its own lock, because counting can allocate. The global allocator must not count at all, since the library's
-/// locks use it.
+/// A custom allocator that counts its bytes in a tracker should use `increase`, because `try_reserve` can be refused.
+/// Each refusal triggers evictions, and the failed allocation makes a read, a push or a wait fail. A tracker's
+/// allocator may count in that same tracker, but not while it holds its own lock, because counting can allocate. The
+/// global allocator must not count at all, since the library's locks use it.
 #[derive(Default)]
 pub struct Heap(Option<NonNull<Source>>);
 

@@ -25,8 +25,8 @@
  * <li>Creating a tracker fails if native access is denied, for example by {@code --illegal-native-access=deny}. Java 22
  *     and 23 also deny it if you enable it only for other modules.
  * <li>{@code --sun-misc-unsafe-memory-access=deny} does not affect the tracker.
- * <li>A {@code StackOverflowError} inside a count can, rarely, make the tracker or its ancestors miss that count, or
- *     delay its effect on reservations and waiting threads. Later counts are exact.
+ * <li>A {@code StackOverflowError} during an update of the usage can, rarely, make the tracker or its ancestors miss
+ *     that update, or delay its effect on reservations and waiting threads. Later updates are exact.
  * </ul>
  *
  * <p><b>Application servers.</b> Put the jar among the server's shared libraries, such as Tomcat's {@code lib}, with the
