@@ -40,7 +40,7 @@ pub struct HostAllocator {
 /// have expired.
 ///
 /// A custom allocator that counts its bytes in a tracker should use `increase`, because `try_reserve` can be refused.
-/// Each refusal triggers evictions, and the failed allocation makes a read, a push or a wait fail. A tracker's
+/// Each refusal triggers evictions, and the failed allocation can make a read, a push or a wait fail. A tracker's
 /// allocator may count in that same tracker, but not while it holds its own lock, because counting can allocate. The
 /// global allocator must not count at all, since the library's locks use it.
 #[derive(Default)]
