@@ -51,7 +51,7 @@
 //! | `now` is in the future | IDs are removed early: up to four per insert, and as many as you allow in `gc`. |
 //! | The clock wraps or restarts | An ID more than a window plus a day in the future counts as expired, so a retry of an acknowledged message gets through. It is removed once the new clock has run for a window. |
 //! | The clock restarts less than a day earlier | Old IDs stay until it has caught up. |
-//! | The clock jumps back by more than one window, or traffic pauses for more than two windows | Each such event can cost 100 bytes while its IDs remain. After 4 million, inserts fail with `Error::Full`. |
+//! | The clock jumps back by more than one window, or traffic pauses for more than two windows | Each event can cost 100 bytes while its IDs remain. After 4 million such events, inserts fail with `Error::Full`. |
 
 // # For those who change it
 // ```text
