@@ -129,9 +129,8 @@ test-mutants: test-trace ## Check that the tests detect faults injected into the
 test-random: ## Compare a billion random operations with simple reference models
 	@ROUNDS=130 $(optimized) cargo $(cargo_test) --lib --test history --test cursor
 
-test-tsan: nightly ## Test the memory tracker under ThreadSanitizer
-	@RUSTFLAGS=-Zsanitizer=thread cargo +nightly $(cargo_test) -Zbuild-std --target $(host) \
-		--target-dir $(target)/tsan --lib --test usage -- usage:: per_message:: field_cases::
+test-tsan: ## Test the memory tracker and the C read pool under ThreadSanitizer (requires rust-src)
+	@tests/tsan.sh
 
 test-asan: nightly ## Test the history, paging, and the C and C++ APIs under AddressSanitizer with leak checks
 	@scripts/install-deps.sh cpp
