@@ -161,7 +161,8 @@
               <!-- As in ActiveMQ's build. -->
               <forkCount>1</forkCount>
               <reuseForks>false</reuseForks>
-              <forkedProcessTimeoutInSeconds>600</forkedProcessTimeoutInSeconds>
+              <!-- QueuePurgeTest syncs the disk for each message, which takes over ten minutes on a busy machine. -->
+              <forkedProcessTimeoutInSeconds>1800</forkedProcessTimeoutInSeconds>
               <redirectTestOutputToFile>true</redirectTestOutputToFile>
               <workingDirectory>${project.build.directory}/run</workingDirectory>
               <systemPropertyVariables>
