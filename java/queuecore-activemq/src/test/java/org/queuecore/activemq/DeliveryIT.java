@@ -34,7 +34,7 @@ class DeliveryIT {
     /**
      * A topic whose delivery faults are printed but do not fail the test. Stock ActiveMQ has such faults too, if a
      * durable subscriber reads during concurrent transactions or reconnects before the subscription's cache is
-     * disabled.
+     * disabled. It then occasionally rolls back the subscriber's commit as well.
      */
     private static final String RACY_TOPIC = "topic://RACY";
 

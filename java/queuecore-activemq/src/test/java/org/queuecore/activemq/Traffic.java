@@ -6,6 +6,8 @@ import static jakarta.jms.Session.SESSION_TRANSACTED;
 
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
+import jakarta.jms.Session;
+import jakarta.jms.TransactionRolledBackException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
@@ -14,6 +16,7 @@ import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
+import javax.transaction.xa.XAException;
 
 /**
  * Generates random traffic on one destination, from one or more producers to one consumer. Records which sends and
@@ -40,6 +43,8 @@ final class Traffic {
     private final Set<Integer> arrived = ConcurrentHashMap.newKeySet();
     /** The messages whose acknowledgement the broker has confirmed. */
     private final List<Integer> acknowledged = new ArrayList<>();
+    /** The batches whose acknowledgement the broker rolled back, although the consumer committed it. */
+    private final List<List<Integer>> rolledBack = new ArrayList<>();
 
     Traffic(String name, int producers) {
         this.name = name;
@@ -126,13 +131,28 @@ final class Traffic {
                     continue;
                 }
                 arrived.addAll(batch);
-                if (isTransacted) {
-                    receiver.session.commit();
-                } else {
+                if (!isTransacted) {
                     last.acknowledge();
+                } else if (!tryCommit(receiver.session)) {
+                    rolledBack.add(batch);
+                    return;
                 }
                 acknowledged.addAll(batch);
             }
+        }
+    }
+
+    /** Returns false if the broker rolls the transaction back, as it does after an acknowledgement that it cannot match. */
+    private static boolean tryCommit(Session session) throws JMSException {
+        try {
+            session.commit();
+            return true;
+        } catch (JMSException e) {
+            // OpenWire does not transmit the XAException's error code, so look at its cause.
+            if (e.getCause() instanceof XAException && e.getCause().getCause() instanceof TransactionRolledBackException) {
+                return false;
+            }
+            throw e;
         }
     }
 
@@ -151,6 +171,7 @@ final class Traffic {
             }
             highest[number % producers] = Math.max(highest[number % producers], number);
         }
+        rolledBack.forEach(batch -> faults.add(name + " rolled back: " + batch));
         mustArrive.stream().filter(number -> !arrived.contains(number)).forEach(number -> faults.add(name + " lost: " + number));
         return faults;
     }
