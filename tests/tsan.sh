@@ -2,35 +2,45 @@
 # Runs the tests of the memory tracker and of the C read pool under ThreadSanitizer.
 #
 # The sanitizer reports false races unless it also sees the standard library's locks, so this script compiles that from
-# source. It uses the default toolchain if that has the rust-src component, and otherwise another one from rustup.
+# source. It uses the default toolchain if that is suitable, and otherwise the first suitable one that rustup lists.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
+oldest_rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+export RUSTUP_AUTO_INSTALL=0
 
-# runtime_of RUSTC...: prints the path of that compiler's sanitizer runtime, and fails if it lacks that or rust-src.
-runtime_of() {
-    [[ -d $("$@" --print sysroot)/lib/rustlib/src/rust/library ]] &&
-        compgen -G "$("$@" --print target-libdir)/librustc-*_rt.tsan.a"
+# sysroots: prints the directory of each installed toolchain, starting with the default one.
+sysroots() {
+    "${RUSTC:-rustc}" --print sysroot || true
+    command -v rustup >/dev/null || return 0
+    rustup toolchain list | while read -r name _; do rustup run "$name" rustc --print sysroot 2>/dev/null || true; done
 }
 
-with_toolchain=()
-if ! runtime=$(runtime_of rustc); then
-    # Try nightly first, because the other installed toolchains may be too old for the library.
-    for toolchain in nightly $(rustup toolchain list 2>/dev/null | cut -d ' ' -f 1); do
-        with_toolchain=(rustup run "$toolchain")
-        if runtime=$(runtime_of "${with_toolchain[@]}" rustc 2>/dev/null); then break; fi
-    done
-fi
+# runtime_of SYSROOT: prints the path of the toolchain's sanitizer runtime, or fails if the toolchain is not suitable.
+runtime_of() {
+    [[ -d $1/lib/rustlib/src/rust/library ]] &&
+        printf '%s\n' "rustc $oldest_rust" "$("$1/bin/rustc" --version)" | sort --version-sort --check=quiet &&
+        compgen -G "$("$1/bin/rustc" --print target-libdir)/librustc-*_rt.tsan.a"
+}
+
+runtime=''
+mapfile -t candidates < <(sysroots)
+for sysroot in "${candidates[@]}"; do
+    if runtime=$(runtime_of "$sysroot"); then break; fi
+done
 if [[ -z $runtime ]]; then
-    echo "No Rust toolchain has both rust-src and ThreadSanitizer. With rustup, run: rustup component add rust-src" >&2
+    echo "This test requires Rust $oldest_rust or later with rust-src and ThreadSanitizer. Run 'rustup component add rust-src'," \
+        "or put conda-forge's rust and rust-src first in PATH." >&2
     exit 1
 fi
-"${with_toolchain[@]}" rustc --version
-host=$("${with_toolchain[@]}" rustc --print host-tuple)
+export RUSTC=$sysroot/bin/rustc
+"$RUSTC" --version
+host=$("$RUSTC" --print host-tuple)
 
-# instrumented COMMAND ARGUMENT...: runs Cargo. RUSTC_BOOTSTRAP lets a stable toolchain accept the -Z options.
+# instrumented COMMAND ARGUMENT...: runs Cargo. RUSTC_BOOTSTRAP lets a stable toolchain accept the -Z options, and the
+# encoded flags take precedence over any others in the environment.
 instrumented() {
-    RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Zsanitizer=thread "${with_toolchain[@]}" cargo "$1" --locked --quiet -Zbuild-std \
+    PATH=$sysroot/bin:$PATH RUSTC_BOOTSTRAP=1 CARGO_ENCODED_RUSTFLAGS=-Zsanitizer=thread cargo "$1" --locked --quiet -Zbuild-std \
         --target "$host" --target-dir "$target/tsan" --config "target.$host.runner=[\"$with_timeout\"]" "${@:2}"
 }
 
