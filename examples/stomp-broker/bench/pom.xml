@@ -5,7 +5,7 @@
   <parent>
     <groupId>org.queuecore</groupId>
     <artifactId>queuecore-parent</artifactId>
-    <version>0.2.12</version>
+    <version>0.3.0</version>
     <relativePath>../../../java/pom.xml</relativePath>
   </parent>
   <artifactId>queuecore-stomp-bench</artifactId>

@@ -146,7 +146,7 @@ public final class NativeLibrary {
     /**
      * Returns the version of the library.
      *
-     * @return for example "0.2.12"
+     * @return for example "0.3.0"
      * @throws UnsatisfiedLinkError as {@link #load} does
      */
     public static String version() {
