@@ -32,6 +32,7 @@ for directory in $(sources '*.py' | xargs dirname | sort -u); do
         MYPYPATH=scripts:tests/harness:examples/stomp-broker/tests xargs mypy --strict --no-error-summary --cache-dir "$target/lint/mypy"
 done
 echo "C header" && scripts/check-header.sh
+echo "C ABI" && scripts/check-abi.sh
 echo "C, C++ and Java" && scripts/lint-sources.sh
 
 echo "left-overs"

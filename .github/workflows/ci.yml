@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # The tests compare with earlier releases.
+          fetch-depth: 0 # The tests compare with the latest release.
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt --no-self-update
       - run: rustup toolchain install nightly --profile minimal --no-self-update # for AddressSanitizer
       - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 && echo "$(go env GOPATH)/bin" >>"$GITHUB_PATH"

@@ -1,4 +1,4 @@
-"""Edits tests/abi.txt as a contributor might, and checks which edits tests/compat/compare_abi.py accepts."""
+"""Edits tests/abi.txt as a contributor might, and checks which edits scripts/compare_abi.py accepts."""
 
 import subprocess
 import tempfile
@@ -17,7 +17,7 @@ class CompareAbiTest(unittest.TestCase):
         with tempfile.NamedTemporaryFile("w") as current:
             current.write(RELEASED.read_text().replace(old, new))
             current.flush()
-            run = subprocess.run([TESTS / "compat/compare_abi.py", RELEASED, current.name], capture_output=True, text=True, check=False)
+            run = subprocess.run([TESTS.parent / "scripts/compare_abi.py", RELEASED, current.name], capture_output=True, text=True, check=False)
         self.assertEqual(run.returncode, 1 if run.stderr else 0)
         return run.stderr.partition("\n")[0]
 

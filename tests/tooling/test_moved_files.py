@@ -1,4 +1,4 @@
-"""The linters and the compatibility tests skip files that have only moved, so a real change must never look like a move."""
+"""The linters skip files that have only moved, so a real change must never look like a move."""
 
 import subprocess
 import tempfile

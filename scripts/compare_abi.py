@@ -10,17 +10,19 @@ from pathlib import Path
 
 # A declaration ends at the first semicolon outside braces. The header has no nested braces.
 DECLARATION = re.compile(r"(?:[^;{}]|\{[^{}]*\})+;")
+CONSTANT = re.compile(r"^#define .*", re.MULTILINE)
 GROWABLE_STRUCT = re.compile(r"(typedef struct \w+ \{ size_t struct_size;.*)(\} \w+;)")
 
 
 def read_declarations(path: str) -> list[str]:
-    text = " ".join(Path(path).read_text().split()).removeprefix('extern "C" {')
-    return [declaration.strip() for declaration in DECLARATION.findall(text)]
+    text = Path(path).read_text()
+    code = " ".join(CONSTANT.sub("", text).split()).removeprefix('extern "C" {')
+    return [declaration.strip() for declaration in DECLARATION.findall(code)] + CONSTANT.findall(text)
 
 
 def name_of(declaration: str) -> str:
     """A typedef of a struct or enum ends with its name. The name of a function or a function pointer comes before its parameters."""
-    match = re.search(r"(\w+);$", declaration) or re.search(r"(\w+)\)?\((?!\*)", declaration)
+    match = re.match(r"#define (\w+)", declaration) or re.search(r"(\w+);$", declaration) or re.search(r"(\w+)\)?\((?!\*)", declaration)
     return match[1] if match else declaration
 
 
@@ -47,7 +49,7 @@ def main(released_path: str, current_path: str) -> str | None:
     if not released:
         return f"{released_path} contains no declarations."
     if breaks := find_breaks(released, read_declarations(current_path)):
-        rule = "Released declarations must not change. Only a struct that starts with struct_size may gain fields, at its end."
+        rule = "Under one soname, declarations must not change. Only a struct that starts with struct_size may gain fields, at its end."
         return "\n".join([*breaks, rule])
     return None
 
