@@ -386,7 +386,7 @@ class OrderedHashMapWithHistory {
 
     const TimeType timeout_;
     bslma::Allocator* const allocator_;
-    queuecore::detail::NodePool<Node> nodes_{allocator_};
+    queuecore::blazingmq::NodePool<Node> nodes_{allocator_};
     Node* end_ = nodes_.acquire();
     Node* begin_ = end_;
     std::size_t size_ = 0;

@@ -10,7 +10,7 @@
 #include <new>
 #include <utility>
 
-namespace queuecore::detail {
+namespace queuecore::blazingmq {
 
 // Allocates nodes in slabs, and frees a slab when its last node comes back. Slabs grow with the number of
 // nodes, so a short queue stays small. One empty slab is kept, so a queue in balance allocates nothing.
@@ -87,6 +87,6 @@ class NodePool {
     std::size_t capacity_ = 0; // of all slabs
 };
 
-} // namespace queuecore::detail
+} // namespace queuecore::blazingmq
 
 #endif

@@ -6,6 +6,7 @@
 #include "history.hpp"
 
 namespace queuecore {
+inline namespace QUEUECORE_RELEASE {
 
 // A History whose calls also take the types of <chrono>: history.insert(key, value, Clock::now()), history.set_window(1min).
 // The clock must be monotonic. Records and statistics keep their numbers, which are nanoseconds since the clock's epoch.
@@ -74,6 +75,7 @@ class ChronoHistory : public History<V> {
     static std::int64_t count(Time time) noexcept { return time.time_since_epoch().count(); }
 };
 
+} // namespace QUEUECORE_RELEASE
 } // namespace queuecore
 
 #endif

@@ -9,6 +9,7 @@
 #include <string_view>
 
 namespace queuecore {
+inline namespace QUEUECORE_RELEASE {
 
 // Makes a key from an ID of any length, the same in all versions and on all processors. `secret` is 16 random bytes that
 // clients never see; keep it as long as the keys.
@@ -344,6 +345,7 @@ class History {
     std::unique_ptr<qc_history, detail::Destroy<qc_history_destroy>> history_;
 };
 
+} // namespace QUEUECORE_RELEASE
 } // namespace queuecore
 
 #endif

@@ -9,7 +9,9 @@
 #include <list>
 #include <mutex>
 
-namespace queuecore::detail {
+namespace queuecore {
+inline namespace QUEUECORE_RELEASE {
+namespace detail {
 
 // Each body has a block of its own, whose address is in qc_message.user.
 template <typename Body>
@@ -94,6 +96,8 @@ class ReadMailbox {
     std::atomic<bool> has_results_{false};
 };
 
-} // namespace queuecore::detail
+} // namespace detail
+} // namespace QUEUECORE_RELEASE
+} // namespace queuecore
 
 #endif

@@ -8,7 +8,9 @@
 #include <atomic>
 #include <mutex>
 
-namespace queuecore::detail {
+namespace queuecore {
+inline namespace QUEUECORE_RELEASE {
+namespace detail {
 
 // Marks a thread that is inside a call of any SharedGroup. A second call would wait for its own lock, or for another group whose
 // thread waits for this one.
@@ -59,6 +61,8 @@ class FairMutex {
     std::mutex gate_{};
 };
 
-} // namespace queuecore::detail
+} // namespace detail
+} // namespace QUEUECORE_RELEASE
+} // namespace queuecore
 
 #endif

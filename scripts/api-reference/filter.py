@@ -25,8 +25,9 @@ INTERNALS = [
     r"^namespace (\w*detail) \{\n(?s:.*?)^\} // namespace \1\n",
     r"^( *)  private:\n(?s:.*?)(?=^\1\};|^\1  public:)",
     # Programs never spell the name of an inline namespace, so its contents move to the enclosing one.
-    r"^(//.*\n)*inline namespace \w+ \{\n",
-    r"^\} // namespace \w+_v\d+\n",
+    r"^(//.*\n)*inline namespace .* \{\n",
+    r"^\} // namespace QUEUECORE_RELEASE\n",
+    r"^(//.*\n)+#ifdef __cplusplus\n#define QUEUECORE_RELEASE .*\n#endif\n",
     # Remove out-of-class definitions, because the declaration inside the class has the comment.
     r"^(class \w+::\w+ |inline \S+ \w+::\w+\()(?s:.*?)^\};?\n",
     # Remove the using-declarations of inherited types, which Doxygen lists anyway.

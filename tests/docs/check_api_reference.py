@@ -107,7 +107,7 @@ def links_work_without_a_web_server(site: Path) -> Problems:
 
 def internals_are_hidden(site: Path) -> Problems:
     for page in site.glob("cpp/*.html"):
-        if found := re.search(r"detail::|::detail|pool_detail|read_pool_v\d|QUEUECORE_\w*H|Private ", read(page)):
+        if found := re.search(r"detail::|::detail|pool_detail|QUEUECORE_RELEASE|QUEUECORE_\w*H|Private ", read(page)):
             yield f"{page.name} mentions {found[0]}"
     for path in ("rust/queuecore/ffi", "java/org/queuecore/Native.html", "java/org/queuecore/activemq/internal"):
         if (site / path).exists():

@@ -44,7 +44,7 @@
 #include <cstddef>
 #include <new>
 
-namespace queuecore::detail {
+namespace queuecore::blazingmq {
 
 // In the place of a map's hash, this tag selects our class.
 template <typename HASH>
@@ -59,7 +59,7 @@ inline constexpr bool isLinearHashMap = false;
 template <typename MAP>
 inline constexpr bool isLinearHashMap<MAP, typename MAP::UsesLinearHashing> = true;
 
-} // namespace queuecore::detail
+} // namespace queuecore::blazingmq
 
 namespace BloombergLP {
 namespace bmqt {
@@ -80,7 +80,7 @@ namespace bmqc {
 // A call that throws changes no element and no iterator. What the broker does not use is left out: assignment, erasing a
 // range, all that shows buckets, and elements that are only a key.
 template <typename KEY, typename VALUE, typename HASH, typename VALUE_TYPE>
-class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_TYPE> {
+class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALUE_TYPE> {
   public:
     using key_type = KEY;
     using value_type = VALUE_TYPE;
@@ -185,7 +185,7 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
   private:
     using Link = OrderedHashMap_Link;
     using Node = OrderedHashMap_Node<value_type>;
-    using Buckets = queuecore::detail::Buckets<Link>;
+    using Buckets = queuecore::blazingmq::Buckets<Link>;
     using FreeOnThrow = bslma::DeallocatorProctor<bdlma::Pool>;
     static_assert(sizeof(Link) == 3 * sizeof(void*) && sizeof(iterator) == sizeof(void*),
                   "queuecore does not support this BlazingMQ: its links or iterators have other fields");
@@ -253,8 +253,8 @@ class OrderedHashMap<KEY, VALUE, queuecore::detail::LinearHashing<HASH>, VALUE_T
 
 template <typename KEY, typename VALUE, typename VALUE_TYPE>
 class OrderedHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TYPE>
-    : public queuecore::detail::LinearHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TYPE> {
-    using Base = queuecore::detail::LinearHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TYPE>;
+    : public queuecore::blazingmq::LinearHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TYPE> {
+    using Base = queuecore::blazingmq::LinearHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TYPE>;
 
   public:
     using Base::Base;
@@ -263,8 +263,8 @@ class OrderedHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TY
 
 template <typename KEY, typename VALUE, typename VALUE_TYPE>
 class OrderedHashMap<KEY, VALUE, mqbs::DataStoreRecordKeyHashAlgo, VALUE_TYPE>
-    : public queuecore::detail::LinearHashMap<KEY, VALUE, mqbs::DataStoreRecordKeyHashAlgo, VALUE_TYPE> {
-    using Base = queuecore::detail::LinearHashMap<KEY, VALUE, mqbs::DataStoreRecordKeyHashAlgo, VALUE_TYPE>;
+    : public queuecore::blazingmq::LinearHashMap<KEY, VALUE, mqbs::DataStoreRecordKeyHashAlgo, VALUE_TYPE> {
+    using Base = queuecore::blazingmq::LinearHashMap<KEY, VALUE, mqbs::DataStoreRecordKeyHashAlgo, VALUE_TYPE>;
 
   public:
     using Base::Base;

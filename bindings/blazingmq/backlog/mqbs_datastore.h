@@ -11,7 +11,7 @@
 
 #include <bmqc_orderedhashmap.h>
 
-static_assert(queuecore::detail::isLinearHashMap<BloombergLP::mqbs::DataStoreConfig::Records>,
+static_assert(queuecore::blazingmq::isLinearHashMap<BloombergLP::mqbs::DataStoreConfig::Records>,
               "queuecore does not support this BlazingMQ: its map of records has another type");
 
 #endif

@@ -11,7 +11,7 @@
 
 #include <bmqc_orderedhashmap.h>
 
-static_assert(queuecore::detail::isLinearHashMap<BloombergLP::mqbs::VirtualStorage::DataStream>,
+static_assert(queuecore::blazingmq::isLinearHashMap<BloombergLP::mqbs::VirtualStorage::DataStream>,
               "queuecore does not support this BlazingMQ: its map of messages has another type");
 
 #endif

@@ -9,7 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace queuecore::detail {
+namespace queuecore::blazingmq {
 
 // The buckets of a hash table that grows by one bucket at a time (linear hashing). A bucket points to a chain of LINKs.
 //
@@ -112,6 +112,6 @@ class Buckets {
     LINK** segments_[64] = {}; // beyond the initial buckets, segment s has the buckets 2^s to 2^(s+1) - 1
 };
 
-} // namespace queuecore::detail
+} // namespace queuecore::blazingmq
 
 #endif

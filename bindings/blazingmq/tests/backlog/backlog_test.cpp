@@ -66,7 +66,7 @@ struct Element {
 
 using Records = bmqc::OrderedHashMap<Key, int, mqbs::DataStoreRecordKeyHashAlgo, Element>;
 using Messages = bmqc::OrderedHashMap<Key, int, bslh::Hash<bmqt::MessageGUIDHashAlgo>, Element>;
-static_assert(!queuecore::detail::isLinearHashMap<bmqc::OrderedHashMap<Key, int>>, "other hashes keep BlazingMQ's class");
+static_assert(!queuecore::blazingmq::isLinearHashMap<bmqc::OrderedHashMap<Key, int>>, "other hashes keep BlazingMQ's class");
 
 // Applies each operation to a map and to a list. The list holds the iterator of each element from its insert on.
 template <typename Map>
