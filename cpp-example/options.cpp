@@ -101,7 +101,7 @@ NumberReaders number_readers(const CLI::App& app) {
     return readers;
 }
 
-// In "--threads 1 8", the 8 was hardly meant as a folder. But scripts do put one there, so this is no error.
+// In "--threads 1 8", the 8 was hardly meant as a folder. But the folder may come anywhere, so this is no error.
 void point_out_folder_after_value(const std::string& folder, const JoinedWords& typed) {
     const auto value = typed.after_values.find(folder);
     if (value == typed.after_values.end() || folder[0] == '.' || folder[0] == '/') return;

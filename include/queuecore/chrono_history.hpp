@@ -10,8 +10,6 @@ inline namespace QUEUECORE_RELEASE {
 
 // A History whose calls also take the types of <chrono>: history.insert(key, value, Clock::now()), history.set_window(1min).
 // The clock must be monotonic. Records and statistics keep their numbers, which are nanoseconds since the clock's epoch.
-//
-// These overloads are not in History itself, because they would break programs that name a member: std::bind(&History<>::gc, ...).
 template <typename V = std::uint64_t, typename Clock = std::chrono::steady_clock>
 class ChronoHistory : public History<V> {
     using Base = History<V>;

@@ -5,7 +5,7 @@
 #include "check.h"
 #include <queuecore.h>
 
-// Some suites are also compiled against, or run with, releases that lack this function.
+// `benches/compare.sh rejections` measures against a library that releases every body, and that lacks this function.
 // NOLINTNEXTLINE(readability-redundant-declaration)
 extern "C" [[gnu::weak]] qc_status qc_group_get_missing_messages(const qc_group* group, uint64_t* count);
 

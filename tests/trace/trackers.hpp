@@ -1,4 +1,4 @@
-// Trackers through the C functions, so that the program runs with the library of any release since 0.2.3.
+// Creates a tracker through the C API, which is all that the simulations use.
 #ifndef QUEUECORE_TESTS_TRACE_TRACKERS_HPP
 #define QUEUECORE_TESTS_TRACE_TRACKERS_HPP
 

@@ -64,7 +64,7 @@ fn hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
     })
 }
 
-/// Here, the hung consumers hold little, but their queues have cached pages. Equal quotas need far more reads.
+/// Here, the hung consumers hold little, but their queues have cached pages. Only their low weights keep those small.
 #[test]
 fn the_backlogs_of_hung_consumers_do_not_shrink_the_pages_of_a_healthy_one() -> Result {
     let hung_queues = || (0..20).map(|number| format!("hung{number}"));

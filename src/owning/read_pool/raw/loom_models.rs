@@ -144,7 +144,7 @@ fn the_loop_does_not_sleep_through_a_timeout() {
             broker.next_ready_or_sleep(thread::spawn(|| Box::new(slot).fail(Error::Timeout))),
             Some(queue)
         );
-        assert_eq!(broker.group.pull(queue, 1, |_| {}), Err(Error::BadPage(super::TIMED_OUT)));
+        assert_eq!(broker.group.pull(queue, 1, |_| {}), Err(Error::ReadFailed(super::TIMED_OUT)));
     });
 }
 

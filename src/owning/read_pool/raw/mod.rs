@@ -28,11 +28,10 @@ use crate::owning::mailbox::Mailbox;
 use crate::sync::{Mutex, lock};
 use std::mem::replace;
 
-// A pull promises `QC_ERR_STORE` for every failed read, and `Error` cannot gain a variant, so these two causes are
-// reported as `Error::BadPage`.
-pub const TIMED_OUT: &str = "the store's query exceeded the read pool's timeout, and a later pull will retry it; if \
-                             this persists, check the store, raise the timeout, or set cancel to end hung queries";
-pub const POOL_DESTROYED: &str =
+// The reasons of `Error::ReadFailed`.
+const TIMED_OUT: &str = "the store's query exceeded the read pool's timeout, and a later pull will retry it; if \
+                         this persists, check the store, raise the timeout, or set cancel to end hung queries";
+const POOL_DESTROYED: &str =
     "the queue's read pool was destroyed; to read again, recreate the queue with another pool";
 
 /// What a worker needs to read the pages of one queue.
@@ -116,6 +115,7 @@ impl<Q: Query> Reply for Shared<Slot<Q>> {
     }
 
     fn fail(self: Box<Self>, error: Error) {
-        self.finish(|| Err(Error::BadPage(if error == Error::Timeout { TIMED_OUT } else { POOL_DESTROYED })));
+        let reason = if error == Error::Timeout { TIMED_OUT } else { POOL_DESTROYED };
+        self.finish(|| Err(Error::ReadFailed(reason)));
     }
 }

@@ -41,16 +41,14 @@ public final class Main {
         Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", results) + "\n]}\n");
     }
 
-    /**
-     * Returns the rows whose names contain a match of {@code regex}. If there are none, it only warns, because a script
-     * may select rows that an earlier release had.
-     */
+    /** Returns the rows whose names contain a match of {@code regex}, and ends the program if there are none. */
     private List<Row> select(String regex) {
         Pattern wanted = Pattern.compile(regex);
         List<Row> selected = rows.stream().filter(row -> wanted.matcher(row.name).find()).collect(Collectors.toList());
         if (selected.isEmpty()) {
             String names = rows.stream().map(row -> row.name).collect(Collectors.joining(", "));
-            System.err.println("Warning: ROWS is \"" + regex + "\", which matches none of the rows: " + names);
+            System.err.println("ROWS is \"" + regex + "\", which matches none of the rows: " + names);
+            System.exit(2);
         }
         return selected;
     }
