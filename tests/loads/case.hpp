@@ -29,4 +29,10 @@ inline Count seed_count(Count by_default) {
     return seeds != nullptr ? std::stoul(seeds) : by_default;
 }
 
+// The first seed of a seeded case, which the environment variable FIRST_SEED overrides.
+inline std::uint64_t first_seed(std::uint64_t by_default) {
+    const char* const seed = std::getenv("FIRST_SEED");
+    return seed != nullptr ? std::stoull(seed) : by_default;
+}
+
 #endif
