@@ -129,7 +129,7 @@ Report replay_cursor(const CursorSettings& settings, const std::string& folder) 
                      {our_bare_cursors, "queuecore's cursors, used without a group"},
                      {keeping_group.name, "queuecore's owning group, which holds each body until it is acknowledged"},
                      {limited_group.name, "the same, but each queue stops reading when it alone holds 70 % of the limit"},
-                     {releasing_group.name, "has weighted quotas, and frees sent bodies once memory is half full, as the manual teaches"}};
+                     {releasing_group.name, "frees sent bodies once memory is half full, as the manual teaches"}};
     report.summary_note = "The paging rows show the group that releases sent bodies. That is a different technique, which the original "
                           "broker did not have. It makes each requeue cost a store read, but these consumers never requeue.";
     const CursorOutcomes outcomes{outcome_of(alone, 1), outcome_of(alone, 3), outcome_of(alone, 2), outcome_of(beside, 0),
