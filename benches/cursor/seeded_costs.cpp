@@ -1,5 +1,5 @@
 // Prints the cost of each seeded workload, for `benches/compare.sh paging`. Besides the brokers of `make bench-paging`, it
-// varies the three workloads of tests/loads/weighted_quotas.cpp in which a weight says too little about a queue's needs.
+// varies the three workloads of tests/loads/weighted_quotas.cpp in which weights alone do badly.
 #include "../../tests/loads/case.hpp"
 #include "../../tests/loads/paging_workloads.hpp"
 

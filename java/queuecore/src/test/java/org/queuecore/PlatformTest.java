@@ -43,6 +43,12 @@ class PlatformTest {
     }
 
     @Test
+    void aLibraryOfAnotherVersionIsRefusedWithBothVersions() {
+        String expected = "queuecore " + NativeLibrary.version() + " does not fit this jar, which is 0.0.1";
+        LinkFailure.expectIn(() -> Native.checkVersion("0.0.1"), expected);
+    }
+
+    @Test
     void theLoaderOfTheProgramDecides() throws IOException {
         assertEquals(MUSL, platformsOf(programWith("/lib/ld-musl-x86_64.so.1")));
         assertEquals(GLIBC, platformsOf(programWith("/lib64/ld-linux-x86-64.so.2")));
