@@ -1,5 +1,5 @@
 // Prints the cost of each seeded workload, for `benches/compare.sh paging`. Besides the brokers of `make bench-paging`, it
-// varies the three workloads of tests/loads/weighted_quotas.cpp in which weights alone do badly.
+// varies the workloads in which weighted quotas can do worse than equal ones.
 #include "../../tests/loads/case.hpp"
 #include "../../tests/loads/paging_workloads.hpp"
 
@@ -50,6 +50,22 @@ Count reads_per_million_batched_messages(std::uint64_t seed) {
     return 1'000'000 * counts.reads / std::max<Count>(counts.delivered, 1);
 }
 
+// Consumers keep receiving at a steady rate without acknowledging, so their queues cannot tell them from a very large batch.
+Count reads_without_acknowledgements(std::uint64_t seed) {
+    Dice dice(seed);
+    Workload load("", 0);
+    load.other_percent = dice.one_of({0, 50, 70});
+    const Count queues = dice.one_of({50, 200, 1'000});
+    const Count credit = dice.one_of({1, 5, 20});
+    const Nanoseconds interval = dice.one_of({200, 500, 1'000}) * millisecond;
+    load.add(dice.one_of({0, 10}), draining(KiB, 5'000, 10, 4 * millisecond));
+    Run run(load.add(queues, draining(dice.one_of({1, 4, 16}) * KiB, 2'000, 0, 0)));
+    for (Queue* queue : run.last(queues))
+        run.world.schedule.every(interval, run.world.dice.below(interval), [queue, credit] { queue->stall(credit); });
+    run.run(15 * second);
+    return run.totals().reads;
+}
+
 // Polls return only what is cached, beside busy queues that have most of the memory.
 Count microseconds_per_1000_polled_messages(std::uint64_t seed) {
     constexpr Nanoseconds duration = 20 * second;
@@ -80,6 +96,7 @@ int main() {
         print("brokers: reads", reads_of_broker(seed));
         print("restarts: time", milliseconds_of_restart(seed));
         print("batches: reads per message", reads_per_million_batched_messages(seed));
+        print("no acknowledgements: reads", reads_without_acknowledgements(seed));
         print("polls: time per message", microseconds_per_1000_polled_messages(seed));
     }
 }
