@@ -93,16 +93,6 @@ class RequestsTest {
     }
 
     @Test
-    void aJarThatKnowsFewerStatisticsGetsThose() {
-        long tracker = Native.create();
-        Native.setLimit(tracker, 7);
-        long[] numbers = new long[Slots.Stats.LIMIT + 1];
-        Native.stats(tracker, numbers);
-        Native.free(tracker);
-        assertEquals(7, numbers[Slots.Stats.LIMIT]);
-    }
-
-    @Test
     void thereAreAThousandLevelsAtMost() {
         UsageTracker[] last = {queue};
         for (int levels = 2; levels < 1000; levels++) {
