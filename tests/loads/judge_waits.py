@@ -41,7 +41,7 @@ STANDARDS: dict[str, dict[Callable[[Run], bool], float]] = {
     "admissions": {waits_too_long: 0, delays_small_producer: 0, batch_hangs: 0},
     "beside_caches": {waits_too_long: 0},
     "standing_notices": {waits_too_long: 1, has_short_pages: 2},
-    "stalls": {batch_hangs: 12},
+    "stalls": {batch_hangs: 10},
     "slow_disk": {has_short_pages: 12},
     "idle_queues": {exceeds_memory_plan: 0},
 }
