@@ -34,7 +34,7 @@ impl<S: Store> Cursor<S> {
     /// Whether a read is in progress that counts against the read limit, which a retry of a failed read does not.
     #[inline]
     pub(crate) fn is_reading_first_attempt(&self) -> bool {
-        self.reader.is_reading() && !self.reader.is_retry()
+        self.reader.is_reading() && !self.reader.is_retry() && !self.holds_page()
     }
 
     #[inline]
@@ -119,9 +119,10 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Whether the reserved bytes must be kept for a read that is in progress or queued. A queued read loses its bytes
-    /// when the consumers leave, as a waiting pull does without a read limit.
+    /// when the consumers leave, as a waiting pull does without a read limit. A held page needs none if it is empty.
     #[inline]
     pub(super) fn has_read_for_reserved(&self) -> bool {
-        self.reader.is_reading() || self.reader.is_queued() && !self.consumers.have_left()
+        self.reader.is_reading() && self.reader.held_page().is_none_or(|page| !page.is_empty())
+            || self.reader.is_queued() && !self.consumers.have_left()
     }
 }

@@ -30,6 +30,10 @@ const CHUNK: usize = 256;
 /// than this many spans, which use 64 KiB.
 const KEPT: usize = 4096;
 
+/// A removed message gets a span of its own while the queue has fewer spans than this. Its row is already deleted, so no
+/// filter needs that span, but it tells `ledger.rs` that the gap is not a skipped message.
+const KEPT_FOR_REMOVALS: usize = 64;
+
 /// A run of aborted or purged messages: the sequence numbers above `after`, up to and including `last`.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
@@ -52,9 +56,12 @@ impl Withdrawn {
         }
     }
 
-    /// Merges a removed, committed message into any adjacent span. Its row is already deleted, so it needs no new span.
+    /// Records a removed, committed message. Beyond [`KEPT_FOR_REMOVALS`], it is only merged into an adjacent span.
     #[inline]
-    pub fn note_removed(&mut self, sequence: u64) {
+    pub fn note_removed(&mut self, sequence: u64, heap: &Heap) {
+        if self.0.count < KEPT_FOR_REMOVALS {
+            return self.add(Span { after: sequence - 1, last: sequence }, heap);
+        }
         if self.contains(sequence) {
             return; // A message inside a span separates no spans, so its removal changes nothing.
         }
@@ -84,6 +91,15 @@ impl Withdrawn {
     #[inline]
     pub fn contains(&self, sequence: u64) -> bool {
         self.span_of(sequence).is_some()
+    }
+
+    /// Returns an upper bound on how many of these sequence numbers are in no span. It is exact if they include at most
+    /// [`KEPT`] spans, because counting more for every page would take quadratic time.
+    pub fn max_others(&self, sequences: std::ops::Range<u64>) -> u64 {
+        let (after, last) = (sequences.start - 1, sequences.end - 1);
+        let (chunk, index) = self.0.first_reaching(sequences.start);
+        let spans = self.0.chunks[chunk..].iter().flatten().skip(index).take_while(|span| span.after < last);
+        last - after - spans.take(KEPT).map(|span| span.last.min(last) - span.after.max(after)).sum::<u64>()
     }
 
     fn span_of(&self, sequence: u64) -> Option<Span> {

@@ -134,13 +134,9 @@ impl<S: Store> Group<S> {
             "the parents know who lends a share"
         );
         // The second invariant of `reclaim.rs`
-        if let Some(reclaim) = &self.reclaim {
-            assert!(
-                reclaim.will_sweep(slot) || queue.cursor.first_kept().is_none(),
-                "a kept body is forgotten"
-            );
-            // The first invariant of `requeues.rs`
-            assert!(reclaim.will_sweep(slot) || !queue.is_counting_sweeps(), "a requeue never expires");
-        }
+        let is_swept = self.reclaim.will_sweep(slot);
+        assert!(is_swept || queue.cursor.first_kept().is_none(), "a kept body is forgotten");
+        // The first invariant of `requeues.rs`
+        assert!(is_swept || !queue.is_counting_sweeps(), "a requeue never expires");
     }
 }

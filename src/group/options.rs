@@ -16,6 +16,7 @@ pub struct QueueOptions {
     pub(super) limit: u64,
     pub(super) cursor: cursor::Options,
     pub(super) has_hard_limit: bool,
+    pub(super) store_expires_rows: bool,
 }
 
 impl QueueOptions {
@@ -58,5 +59,15 @@ impl QueueOptions {
     /// was reserved for a pull that never came.
     pub fn with_hard_limit(self, has_hard_limit: bool) -> QueueOptions {
         QueueOptions { has_hard_limit, ..self }
+    }
+
+    /// Declares that the queue's store deletes rows without telling the group, as with a TTL of its own. It is off by
+    /// default.
+    ///
+    /// The queue then takes every absent row for an expired one, instead of failing with
+    /// [`Error::Missing`](crate::Error::Missing). It therefore cannot notice a read that skips messages, so prefer to
+    /// report each deleted row with `remove_message` if you can.
+    pub fn with_store_expires_rows(self, store_expires_rows: bool) -> QueueOptions {
+        QueueOptions { store_expires_rows, ..self }
     }
 }

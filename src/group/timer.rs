@@ -23,6 +23,8 @@ pub enum Reminder {
     OwnLimit,
     /// `next_ready` has returned it while it was idle: let its credit expire if no pull has followed.
     UnusedCredit,
+    /// It holds an incomplete page: check that again, and fail the read if it has waited long enough.
+    HeldPage,
 }
 
 /// A set of reminders.

@@ -132,8 +132,6 @@ fn queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
     let removed = add_worker(&mut host);
     host.group.remove_queue(removed).unwrap();
     add_worker(&mut group_below(&broker, 50)); // this group is dropped at once
-    let mut without_reclaiming = Host::new(&broker);
-    add_worker(&mut without_reclaiming);
     let mut always_releasing = group_below(&broker, 0);
     add_worker(&mut always_releasing);
 

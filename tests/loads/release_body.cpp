@@ -64,6 +64,7 @@ TEST_CASE("beside_hung_consumers_if_always_released") { expect(beside_hung_consu
 // The control for the cases above and below: their hung consumers do starve the others in a broker that keeps its bodies.
 TEST_CASE("beside_hung_consumers_if_bodies_are_kept") {
     Releasing broker(Rules{std::nullopt, {UINT64_MAX, false}});
+    broker.set_max_reads(0);
     broker.add_hung_consumers(500);
     Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);

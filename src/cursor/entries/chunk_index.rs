@@ -53,6 +53,13 @@ impl ChunkIndex {
         Ok(())
     }
 
+    /// Frees the bits beyond the first 64 chunks if there are no such chunks.
+    pub fn free_if_unused(&mut self, chunks: usize) {
+        if chunks <= 64 {
+            *self = ChunkIndex { front: self.front, ..ChunkIndex::new(self.chunks.allocator()) };
+        }
+    }
+
     #[inline]
     pub fn set(&mut self, chunk: usize, state: usize, has_item: bool) {
         let set = |word: &mut u64, at: usize, bit: bool| {

@@ -70,3 +70,11 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
     // SAFETY: as the caller promises.
     unsafe { change(group, queue, Group::clear) }
 }
+
+/// Gives up the messages that the queue is waiting for, because the store has left them out of its pages. Call it once
+/// you know that their rows are gone for good. It covers only as many messages as are missing now.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_skip_missing(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, Group::skip_missing) }
+}

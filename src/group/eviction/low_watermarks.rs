@@ -9,7 +9,11 @@
 //! Queues without consumers are evicted first. The largest caches of the others follow once the usage is at 70 % or has
 //! stopped falling (`rules::CatchUpPeriod`).
 //!
-//! A watermark is out of reach if it is below the sum of what remains:
+//! Every `WAIVER_TICKS`, a notification is *waived* if the usage would be below its watermark without caches, kept
+//! bodies and reads in progress: it completes, and nothing is evicted. That memory is freed anyway once producers need
+//! it, whereas evicting it now would shorten the pages of every broker that keeps renewing a notification.
+//!
+//! Evictions cannot reach a watermark that is below the sum of what remains:
 //! - The messages in flight, and about as much again in caches.
 //! - Up to a quarter of the limit in the caches of active consumers, including pages that were read ahead. At a queue's
 //!   own limit, this applies to stalled consumers too.
@@ -19,8 +23,16 @@
 
 use crate::cursor::{Evicted, Store};
 use crate::group::Group;
+use crate::group::queue::Queue;
 use crate::group::rules::{self, LOW_WATERMARK_QUOTA_TICKS, MAX_STEPS_PER_CALL};
 use crate::usage::{EvictionOffer, LowWatermark};
+
+/// A sum of the queues' memory for paging, which takes several ticks in a large group.
+#[derive(Default)]
+pub struct Census {
+    next_slot: usize,
+    bytes: u64,
+}
 
 impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_low_watermarks(&mut self) {
@@ -29,6 +41,28 @@ impl<S: Store> Group<S> {
                 if self.evict_step_for_low_watermark(level).is_none() {
                     break;
                 }
+            }
+        }
+    }
+
+    /// Call it once per tick. While a notification is pending, it starts a census every `WAIVER_TICKS`, and waives the
+    /// notifications once that has visited all queues.
+    pub(in crate::group) fn waive_low_watermarks(&mut self) {
+        if self.timer.now().is_multiple_of(rules::WAIVER_TICKS)
+            && self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
+        {
+            self.census.get_or_insert_default();
+        }
+        let Some(census) = &mut self.census else { return };
+        let end = self.queues.count().min(census.next_slot + MAX_STEPS_PER_CALL);
+        census.bytes +=
+            self.queues.in_slots(census.next_slot..end).map(Queue::paging_bytes_at_parents).sum::<u64>();
+        census.next_slot = end;
+        let Some(census) = self.census.take_if(|_| end == self.queues.count()) else { return };
+        for level in 0..self.parents.len() {
+            self.parents[level].paging_bytes = census.bytes;
+            if let Some((_, all)) = self.update_offer(level) {
+                self.parents[level].usage().waive_low_watermarks(all.paging_bytes);
             }
         }
     }
@@ -62,12 +96,14 @@ impl<S: Store> Group<S> {
         let (parent, now) = (&mut self.parents[level], self.timer.now());
         let Some(low_watermark) = parent.usage().low_watermark() else {
             parent.offer.withdraw();
+            parent.paging_bytes = 0;
             return None;
         };
         parent.catch_up_period =
             parent.catch_up_period.updated(low_watermark, parent.is_below_quota_threshold(), now);
         let own = EvictionOffer {
             groups_done_waiting: parent.catch_up_period.is_over(now).into(),
+            paging_bytes: parent.paging_bytes,
             ..self.index.offer()
         };
         Some((low_watermark, parent.offer.replace(own)))

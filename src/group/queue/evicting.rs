@@ -81,6 +81,17 @@ impl<S: Store> Queue<S> {
         self.cursor.evict_beyond(floor, excess)
     }
 
+    /// The bytes of its cache, its read and its kept bodies. If it keeps any body, all messages in flight count.
+    pub fn paging_bytes(&self) -> u64 {
+        let kept = if self.cursor.first_kept().is_some() { self.cursor.in_flight_bytes() } else { 0 };
+        self.cursor.evictable_bytes() + self.cursor.reserved().bytes() + kept
+    }
+
+    /// The part of `paging_bytes` that counts against the parents' limits.
+    pub fn paging_bytes_at_parents(&self) -> u64 {
+        self.paging_bytes().saturating_sub(self.cursor.borrowed_bytes() + self.cursor.reserved().pool)
+    }
+
     /// The cache has changed, so the last eviction says nothing about it any more.
     #[inline]
     pub fn clear_eviction_leftover(&mut self) {

@@ -147,6 +147,26 @@ impl Shared<Usage> {
         Ok(request)
     }
 
+    /// Completes the broker's notifications at this tracker whose watermarks are exceeded by at most `paging_bytes`.
+    /// Those that their callbacks make have to wait for the next call.
+    pub(crate) fn waive_low_watermarks(&self, paging_bytes: u64) {
+        let (mut next, end) = (0, sync::next_number());
+        let is_waived = |request: &Request| {
+            let Goal::Below(percent) = request.goal else { return false };
+            request.asker == Asker::Broker
+                && request.origin.is_same(self)
+                && self.bytes_above(percent as u32) <= paging_bytes
+        };
+        loop {
+            let locked = self.lock();
+            let older = locked.waiters.registered_from(next).take_while(|it| it.ticket < end);
+            let Some(request) = { older }.find(|it| is_waived(it)).cloned() else { return };
+            next = request.ticket + 1;
+            let (_, wakeups) = self.with_origin_pinned(locked, request, |it| it.end(Outcome::Granted));
+            self.run_wakeups(wakeups);
+        }
+    }
+
     /// Implements [`cancel`](Self::cancel). If another thread has already ended the request, this waits until the
     /// request's callback has returned, so that the broker can then free whatever the callback uses.
     pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
