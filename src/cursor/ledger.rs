@@ -68,6 +68,8 @@ pub(super) struct Ledger {
     given_up: u32,
     /// Whether a page has lacked such messages, and the counts still include them.
     has_skipped: bool,
+    /// Whether an uncommitted write may belong to a message that the broker has removed.
+    has_removed_write: bool,
 }
 
 /// The sequence numbers under which the store can still have messages.
@@ -106,6 +108,7 @@ impl Ledger {
             published: 0,
             given_up: 0,
             has_skipped: false,
+            has_removed_write: false,
         }
     }
 
@@ -175,6 +178,7 @@ impl Ledger {
         if (self.first_gap.min(backlog.first_sequence())..=backlog.end().previous).contains(&sequence) {
             let count = if sequence <= self.batch_last { &mut self.in_batch } else { &mut self.after_batch };
             *count = count.saturating_sub(1);
+            self.note_possible_explanation(sequence);
         }
     }
 
@@ -186,10 +190,16 @@ impl Ledger {
         }
     }
 
-    /// Resets the counts after a purge. Uncommitted messages that remain in the backlog form a batch of unknown size.
-    pub fn note_purged(&mut self, backlog: &Backlog) {
+    pub fn note_removed_write(&mut self) {
+        self.has_removed_write = true;
+    }
+
+    /// Resets the counts after a purge, which has left this many uncommitted writes in the backlog. If some may be of
+    /// removed messages, none is expected, because a failed allocation can have lost the record of which.
+    pub fn note_purged(&mut self, writes: u64, backlog: &Backlog) {
         self.extend_batch(backlog);
-        (self.first_gap, self.in_batch) = (END, 0);
+        self.first_gap = END;
+        self.in_batch = if self.has_removed_write { 0 } else { writes as u32 };
         self.note_complete_page(ReadKind::Backlog);
     }
 
@@ -225,7 +235,13 @@ impl Ledger {
         self.in_batch = self.in_batch.saturating_sub(loaded.len() as u32);
         if take(&mut self.has_skipped) {
             let possible = unread.max_messages(passed.end, self.batch_last);
-            self.in_batch = self.in_batch.min(possible.try_into().unwrap_or(u32::MAX));
+            let skipped = u64::from(self.in_batch).saturating_sub(possible);
+            self.in_batch -= skipped as u32;
+            // If this page's gaps were the first, and consisted of the skipped messages, they hide no others.
+            let absent = gaps(&passed, loaded, unread.withdrawn).map(|gap| unread.withdrawn.max_others(gap));
+            if self.first_gap >= passed.start && skipped >= absent.sum() {
+                return self.first_gap = END;
+            }
         }
         if self.in_batch == 0 {
             self.first_gap = END;

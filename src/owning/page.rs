@@ -46,8 +46,8 @@ pub(super) type PageMailbox<B, E> = Shared<Mailbox<(ReadId, Rows<B, E>)>>;
 ///
 /// [`Store::read`](super::Store::read) receives a page, whose `B` and `E` are the store's body and error types.
 /// [`add`](Page::add) the queue's messages in the page's [`range`](Page::range), in ascending order, until `add`
-/// returns false or the range has no more. You may stop early, but never skip a message: the group assumes that a
-/// missing message was deleted, and that an empty page means an empty range.
+/// returns false or the range has no more. You may stop early, but never skip a message. The queue
+/// [stops](super::Group::skip_missing) if it can prove a skip, and otherwise takes the message for a deleted one.
 ///
 /// # Threads
 /// A page is `Send` if `B` and `E` are `Send`, and `Sync` if they are also `Sync`. To fill it after `read` has

@@ -71,8 +71,19 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
     unsafe { change(group, queue, Group::clear) }
 }
 
-/// Gives up the messages that the queue is waiting for, because the store has left them out of its pages. Call it once
-/// you know that their rows are gone for good. It covers only as many messages as are missing now.
+/// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
+///
+/// A queue never moves past messages that its store has provably left out of a page. It reads the gap again, and then
+/// fails a pull with QC_ERR_STORE about once per 100 ticks, until the rows reappear or you report them with
+/// qc_group_remove_message(). Call this instead once you know that the rows are gone for good, typically on an
+/// operator's command. A store that expires rows by itself needs the option qc_queue_options.store_expires_rows.
+///
+/// The call covers only as many messages as qc_group_get_queue_missing_messages() reports now, and does nothing if that
+/// is 0. If a later page lacks others, the queue stops again. It does not delete rows, so a restart recovers any that
+/// still exist.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_group_skip_missing(group: *mut qc_group, queue: qc_queue_id) -> qc_status {
     // SAFETY: as the caller promises.

@@ -27,6 +27,8 @@ use crate::group::queue::Queue;
 use crate::group::rules::{self, LOW_WATERMARK_QUOTA_TICKS, MAX_STEPS_PER_CALL};
 use crate::usage::{EvictionOffer, LowWatermark};
 
+const MILLION: u128 = 1_000_000;
+
 /// A sum of the queues' memory for paging, which takes several ticks in a large group.
 #[derive(Default)]
 pub struct Census {
@@ -60,9 +62,13 @@ impl<S: Store> Group<S> {
         census.next_slot = end;
         let Some(census) = self.census.take_if(|_| end == self.queues.count()) else { return };
         for level in 0..self.parents.len() {
-            self.parents[level].paging_bytes = census.bytes;
+            let limit = u128::from(self.parents[level].limit().max(1));
+            self.parents[level].paging_ppm =
+                (u128::from(census.bytes) * MILLION).div_ceil(limit).min(2 * MILLION) as u32;
             if let Some((_, all)) = self.update_offer(level) {
-                self.parents[level].usage().waive_low_watermarks(all.paging_bytes);
+                let paging_bytes =
+                    (u128::from(all.paging_ppm) * limit / MILLION).try_into().unwrap_or(u64::MAX);
+                self.parents[level].usage().waive_low_watermarks(paging_bytes);
             }
         }
     }
@@ -96,14 +102,14 @@ impl<S: Store> Group<S> {
         let (parent, now) = (&mut self.parents[level], self.timer.now());
         let Some(low_watermark) = parent.usage().low_watermark() else {
             parent.offer.withdraw();
-            parent.paging_bytes = 0;
+            parent.paging_ppm = 0;
             return None;
         };
         parent.catch_up_period =
             parent.catch_up_period.updated(low_watermark, parent.is_below_quota_threshold(), now);
         let own = EvictionOffer {
             groups_done_waiting: parent.catch_up_period.is_over(now).into(),
-            paging_bytes: parent.paging_bytes,
+            paging_ppm: parent.paging_ppm,
             ..self.index.offer()
         };
         Some((low_watermark, parent.offer.replace(own)))
