@@ -14,8 +14,6 @@ struct Broker {
         limits.memory = 1'000'000;
         limits.message_bytes = 10'000;
         limits.unsent_bytes = limits.memory / 8 / 2; // for two connections
-        limits.max_reads = 2 * limits.read_workers;
-        limits.page_bytes = limits.memory / 4 / limits.max_reads;
         return limits;
     }
 

@@ -30,7 +30,7 @@ class Loop : public Dispatcher {
     ~Loop() override { ::close(wake_fd_); }
 
     void wake() override { eventfd_write(wake_fd_, 1); }
-    void log_error(const char* text) override { std::cerr << text << '\n'; }
+    void log_error(const std::string& queue, const char* text) override { std::cerr << queue << ": " << text << '\n'; }
 
     /// Sleeps until a wake-up or the next tick, and returns whether that tick is due.
     bool sleep() {

@@ -26,8 +26,9 @@ using Sequence = std::uint64_t;
 
 struct Dispatcher {
     virtual ~Dispatcher() = default;
-    virtual void wake() = 0;                      // ends the event loop's current or next sleep; any thread may call it
-    virtual void log_error(const char* text) = 0; // rate-limit it, because an outage fails the reads of every queue
+    virtual void wake() = 0; // ends the event loop's current or next sleep; any thread may call it
+    // Rate-limit it for each queue, because an outage fails the reads of all of them.
+    virtual void log_error(const std::string& queue, const char* text) = 0;
 };
 
 struct Store {

@@ -89,7 +89,6 @@ static void group_errors_say_what_to_do(void) {
     qc_group *group = NULL;
     qc_queue_id queue = 0;
     CHECK_EQUAL(qc_group_create(memory, NULL, &group), QC_OK);
-    CHECK_EQUAL(qc_group_set_reclaim_percent(group, 50), QC_OK);
     qc_store store = {.struct_size = sizeof store, .ctx = group};
     const qc_queue_options lazy = {.struct_size = sizeof lazy, .lazy_dispatch = 1};
     FAILS(qc_group_add_queue(group, &store, &lazy, &queue, NULL), QC_ERR_MISUSE, "store.fetch is NULL");

@@ -1,5 +1,5 @@
-// The gauge of skipped messages through the C++ classes, and the manual's advice on finding and repairing a loss.
-// tests/group/missing.rs checks what the gauge counts.
+// Missing messages through the C++ classes, and the manual's advice on finding them and resuming the queue.
+// tests/group/missing.rs checks when a queue stops.
 #include "../harness/owning_host.hpp"
 #include <queuecore/shared_group.hpp>
 
@@ -7,66 +7,132 @@
 
 namespace {
 
-// Adds a queue with a backlog of the messages 10, 20 and so on up to 100. Its reads skip 50.
-qc_queue_id add_lossy_queue(Group& group, const std::shared_ptr<Journal>& journal = std::make_shared<Journal>()) {
-    qc_queue_options options{};
+using Sequences = std::vector<std::uint64_t>;
+
+// Adds a queue with a backlog of five messages, numbered `step` apart. Its reads skip the third.
+qc_queue_id add_lossy_queue(Group& group, const std::shared_ptr<Journal>& journal, std::uint64_t step = 1, qc_queue_options options = {}) {
     options.bypass_cache = 1;
+    options.page_messages = 2;
     const qc_queue_id queue = group.add_queue(journal, options);
-    for (std::uint64_t sequence = 10; sequence <= 100; sequence += 10) {
-        if (sequence != 50) journal->rows.insert(sequence);
+    for (std::uint64_t sequence = step; sequence <= 5 * step; sequence += step) {
+        if (sequence != 3 * step) journal->rows.insert(sequence);
         group.push(queue, sequence, message_bytes, Body(sequence));
     }
     return queue;
 }
 
-std::vector<std::uint64_t> consume(Group& group, qc_queue_id queue, Journal& journal) {
-    std::vector<std::uint64_t> delivered;
+struct Consumed {
+    Sequences delivered{};
+    std::string error{};
+};
+
+// Acknowledges what arrives within 300 ticks, up to the first error.
+Consumed consume(Group& group, qc_queue_id queue, Journal& journal) {
+    Consumed consumed;
     const auto acknowledge = [&](const Delivery& message) {
-        delivered.push_back(message.sequence);
+        consumed.delivered.push_back(message.sequence);
         journal.rows.erase(message.sequence);
         group.ack(queue, message.sequence);
     };
-    while (group.pull(queue, 20, acknowledge) > 0) {}
-    return delivered;
+    try {
+        for (int tick = 0; tick < 300; ++tick) {
+            group.tick();
+            group.pull(queue, 20, acknowledge);
+        }
+    } catch (const queuecore::Error& error) {
+        CHECK_EQUAL(error.status(), QC_ERR_STORE);
+        consumed.error = error.what();
+    }
+    return consumed;
 }
 
-void an_operator_can_find_the_queue_and_deliver_its_stored_rows() {
+void an_operator_can_find_the_stopped_queue_and_skip_the_row() {
     Group group{queuecore::Usage(1'000'000)};
     const auto journal = std::make_shared<Journal>();
     const qc_queue_id healthy = group.add_queue(std::make_shared<Journal>());
     const qc_queue_id lossy = add_lossy_queue(group, journal);
-    consume(group, lossy, *journal);
-    CHECK_EQUAL(group.missing_messages(), 1);
+    const Consumed before = consume(group, lossy, *journal);
+    CHECK(before.delivered == Sequences({1, 2}));
+    CHECK(before.error.find("left out 1 of the committed messages from 3 to 3") != std::string::npos);
+    CHECK(before.error.find("store_expires_rows") != std::string::npos); // the end of the text fits qc_last_error()
     CHECK_EQUAL(group.queue_missing_messages(healthy), 0);
     CHECK_EQUAL(group.queue_missing_messages(lossy), 1);
 
-    journal->rows.insert(50); // the repaired query finds it
+    group.skip_missing(lossy);
+    CHECK(consume(group, lossy, *journal).delivered == Sequences({4, 5}));
+    CHECK_EQUAL(group.missing_messages(), 0);
     group.remove_queue(lossy);
-    const qc_queue_id recreated = group.add_queue(journal);
-    group.open(recreated, *journal->rows.begin(), 100);
-    CHECK(consume(group, recreated, *journal) == std::vector<std::uint64_t>{50});
-    CHECK_EQUAL(group.missing_messages(), 0);
-    CHECK_EQUAL(status_of([&] { group.queue_missing_messages(lossy); }), QC_ERR_MISUSE);
+    CHECK_EQUAL(status_of([&] { group.skip_missing(lossy); }), QC_ERR_MISUSE);
 }
 
-void dead_lettering_other_messages_does_not_hide_a_loss() {
-    Group group{queuecore::Usage(1'000'000)};
-    const qc_queue_id queue = add_lossy_queue(group);
-    CHECK_EQUAL(group.pull(queue, 20, [&](const Delivery& message) { group.remove_message(queue, message.sequence); }), 9);
-    CHECK_EQUAL(group.missing_messages(), 1);
-    group.remove_message(queue, 50);
-    CHECK_EQUAL(group.missing_messages(), 0);
-}
-
-void a_count_reveals_a_skip_after_a_restart() {
+void a_store_with_its_own_ttl_does_not_stop_its_queue() {
     Group group{queuecore::Usage(1'000'000)};
     const auto journal = std::make_shared<Journal>();
-    journal->rows = {10, 20, 40};
-    const qc_queue_id queue = group.add_queue(journal);
-    CHECK_EQUAL(status_of([&] { group.open_counted(queue, 10, 12, 4); }), QC_ERR_INVALID);
-    group.open_counted(queue, 10, 40, 4);
-    CHECK_EQUAL(consume(group, queue, *journal).size(), 3);
-    CHECK_EQUAL(group.missing_messages(), 1);
+    qc_queue_options options{};
+    options.store_expires_rows = 1;
+    CHECK(consume(group, add_lossy_queue(group, journal, 1, options), *journal).delivered == Sequences({1, 2, 4, 5}));
+}
+
+void recreating_the_queue_delivers_a_row_that_passed_for_a_gap() {
+    Group group{queuecore::Usage(1'000'000)};
+    const auto journal = std::make_shared<Journal>();
+    const qc_queue_id lossy = add_lossy_queue(group, journal, 10);
+    CHECK(!consume(group, lossy, *journal).error.empty());
+
+    journal->rows.insert(30); // the repaired query finds it
+    group.remove_queue(lossy);
+    const qc_queue_id recreated = group.add_queue(journal);
+    group.open(recreated, *journal->rows.begin(), 50);
+    CHECK_EQUAL(consume(group, recreated, *journal).delivered.front(), 30);
+    CHECK(journal->rows.empty());
+}
+
+void removing_a_message_in_flight_does_not_hide_a_loss() {
+    Group group{queuecore::Usage(1'000'000)};
+    const auto journal = std::make_shared<Journal>();
+    const qc_queue_id queue = add_lossy_queue(group, journal, 10);
+    CHECK_EQUAL(group.pull(queue, 20, [&](const Delivery& message) { group.remove_message(queue, message.sequence); }), 2);
+    CHECK(!consume(group, queue, *journal).error.empty());
+    group.remove_message(queue, 30);
+    CHECK(consume(group, queue, *journal).error.empty());
+}
+
+// The manual's recipes delete the original of a dead letter, and of a message that is moved by key, after its copy has
+// committed. Its consumer may have left by then, which has requeued it.
+void a_message_that_is_moved_while_its_consumer_leaves_does_not_stop_the_queue() {
+    struct Rows : queuecore::Store {
+        std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t /*max_messages*/, std::uint64_t /*max_bytes*/,
+                          qc_message* out) override {
+            out[0] = {std::max(first, oldest), 1, message_bytes, 0};
+            return out[0].sequence <= last ? 1 : 0;
+        }
+        std::uint64_t oldest = 1;
+    };
+    for (const auto end : {&queuecore::Group::remove_in_flight, &queuecore::Group::settle}) {
+        Rows rows;
+        queuecore::Group group{queuecore::Usage(1'000'000)};
+        const qc_queue_id queue = group.add_queue(rows);
+        group.open_counted(queue, 1, 2, 2);
+        qc_message message{};
+        CHECK_EQUAL(group.pull(queue, &message, 1), 1);
+        group.release_body(queue, 1);
+        group.consumers_left(queue);
+        rows.oldest = 2;
+        CHECK(!(group.*end)(queue, 1));
+        CHECK_EQUAL(group.pull(queue, &message, 1), 1);
+        CHECK_EQUAL(message.sequence, 2);
+    }
+}
+
+void the_bodies_of_a_held_page_are_destroyed_with_its_group() {
+    {
+        Group group{queuecore::Usage(1'000'000)};
+        group.tick();
+        const qc_queue_id queue = add_lossy_queue(group, std::make_shared<Journal>());
+        for (int i = 0; i < 2; ++i) group.pull(queue, 20, [&](const Delivery& message) { group.ack(queue, message.sequence); });
+        CHECK_EQUAL(Body::alive.load(), 2);
+    }
+    CHECK_EQUAL(Body::alive.load(), 0);
 }
 
 void the_depth_check_covers_a_range_without_a_count() {
@@ -85,9 +151,10 @@ void the_depth_check_covers_a_range_without_a_count() {
 
 void a_scrape_is_answered_while_another_thread_holds_the_lock() {
     queuecore::owning::SharedGroup<Body, Journal> shared(queuecore::Usage(1'000'000), [](auto&&...) {}, [] {});
-    const qc_queue_id queue = shared.with([](Group& group) { return add_lossy_queue(group); });
+    const auto journal = std::make_shared<Journal>();
+    const qc_queue_id queue = shared.with([&](Group& group) { return add_lossy_queue(group, journal); });
     shared.with([&](Group& group) {
-        group.pull(queue, 20, [](const Delivery&) {});
+        consume(group, queue, *journal);
         CHECK_EQUAL(std::async(std::launch::async, [&] { return shared.missing_messages(); }).get(), 1);
     });
     CHECK_EQUAL(shared.queue_missing_messages(queue), 1);
@@ -96,9 +163,12 @@ void a_scrape_is_answered_while_another_thread_holds_the_lock() {
 } // namespace
 
 int main() {
-    an_operator_can_find_the_queue_and_deliver_its_stored_rows();
-    dead_lettering_other_messages_does_not_hide_a_loss();
-    a_count_reveals_a_skip_after_a_restart();
+    an_operator_can_find_the_stopped_queue_and_skip_the_row();
+    a_store_with_its_own_ttl_does_not_stop_its_queue();
+    recreating_the_queue_delivers_a_row_that_passed_for_a_gap();
+    removing_a_message_in_flight_does_not_hide_a_loss();
+    a_message_that_is_moved_while_its_consumer_leaves_does_not_stop_the_queue();
+    the_bodies_of_a_held_page_are_destroyed_with_its_group();
     the_depth_check_covers_a_range_without_a_count();
     a_scrape_is_answered_while_another_thread_holds_the_lock();
 }

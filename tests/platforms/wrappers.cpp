@@ -32,7 +32,6 @@ void instantiate_member_templates(Group& group) {
     group.push(1, 1, 1, Body(1));
     group.push_reserved(1, 2, {}, Body(2));
     group.pull(1, 1, std::function<void(const Delivery&)>());
-    group.set_reclaim_percent(50);
     group.sent(1, 1);
 }
 

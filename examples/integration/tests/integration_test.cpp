@@ -37,8 +37,6 @@ struct FaultyStore : MemoryStore {
     void select(std::size_t worker, const std::string& queue, Page& page) override {
         struct DriverError {}; // not every database client derives its errors from std::exception
         const int number = ++selects;
-        largest_page = std::max(largest_page.load(), page.max_bytes()); // exact with one queue
-        longest_page = std::max<std::uint64_t>(longest_page, page.max_messages());
         if (has_faults && number % 10 == 5) throw DriverError{};
         if (has_faults && number % 10 == 0) throw std::runtime_error("the query failed");
         while (is_hung) std::this_thread::yield();
@@ -49,7 +47,6 @@ struct FaultyStore : MemoryStore {
     bool has_faults = false;
     int inserts = 0;
     std::atomic<int> selects{0};
-    std::atomic<std::uint64_t> largest_page{0}, longest_page{0};
     std::atomic<bool> is_hung{false};
 };
 
@@ -57,7 +54,10 @@ struct FaultyStore : MemoryStore {
 struct Rig : Dispatcher {
     Rig(FaultyStore& of_test, const Limits& limits) : store(of_test), paging(*this, store, sockets, limits) {}
     void wake() override { is_awake = true; }
-    void log_error(const char* /*text*/) override { errors += 1; }
+    void log_error(const std::string& queue, const char* text) override {
+        errors += 1;
+        last_error = queue + ": " + text;
+    }
 
     Queue& add(const std::string& name) { return paging.add_queue(name, store.recover(name)); }
     Queue& add_filled(const std::string& name, std::size_t messages) {
@@ -93,6 +93,7 @@ struct Rig : Dispatcher {
     MemorySockets sockets;
     std::atomic<bool> is_awake{false};
     int errors = 0;
+    std::string last_error;
     Paging paging;
 };
 
@@ -257,15 +258,24 @@ TEST_CASE("a_queue_that_is_empty_at_a_restart_does_not_reuse_a_sequence_number")
     }
 }
 
-TEST_CASE("a_recovered_message_that_the_query_skips_counts_as_missing") {
+TEST_CASE("a_lost_row_stops_only_its_queue_until_the_operator_skips_it") {
     FaultyStore store;
-    Rig(store, Limits{}).add_filled("a", 3);
+    for (const char* name : {"broken", "healthy"}) Rig(store, Limits{}).add_filled(name, 3);
     Rig rig(store, Limits{});
-    Queue& queue = rig.add("a");
-    store.tables["a"].rows.erase(2);
-    rig.paging.on_subscribe(1, queue, 3);
-    rig.receive(1, 2);
-    CHECK_EQUAL(rig.paging.missing_messages(), 1);
+    Queue& broken = rig.add("broken");
+    store.tables["broken"].rows.erase(2);
+    rig.paging.on_subscribe(1, broken, 3);
+    rig.acknowledge(1, rig.receive(1, 1));
+    while (rig.errors == 0) rig.step();
+    CHECK_EQUAL(rig.last_error.find("broken: QC_ERR_STORE: the store's reads have left out 1"), 0);
+    CHECK(rig.sockets.clients[1].unsent.empty());
+
+    rig.paging.on_subscribe(2, rig.add("healthy"), 3);
+    rig.acknowledge(2, rig.receive(2, 3));
+    rig.paging.skip_missing(broken, message_bytes);
+    CHECK_EQUAL(rig.receive(1, 1).front(), 3);
+    rig.acknowledge(1, {3});
+    rig.check_counters();
 }
 
 TEST_CASE("producers_wait_at_either_limit_and_leave_nothing_behind_when_they_disconnect") {
@@ -333,31 +343,6 @@ TEST_CASE("an_oversized_message_is_rejected_without_losing_earlier_confirms") {
     CHECK(rig.sockets.clients[producer].confirms == expected);
 }
 
-TEST_CASE("a_read_reserves_no_more_than_the_page_size") {
-    FaultyStore store;
-    Rig(store, Limits{}).add_filled("a", 100);
-    Limits limits;
-    limits.page_bytes = 10 * message_bytes;
-    Rig rig(store, limits);
-    rig.paging.on_subscribe(1, rig.add("a"), 100);
-    rig.receive(1, 100);
-    CHECK_EQUAL(store.largest_page.load(), limits.page_bytes);
-}
-
-TEST_CASE("a_read_asks_for_the_configured_number_of_messages") {
-    for (const std::uint32_t page_messages : {20U, 500U}) {
-        FaultyStore store;
-        Rig(store, Limits{}).add_filled("a", 1'000);
-        Limits limits;
-        limits.page_bytes = 1'000 * message_bytes;
-        limits.page_messages = page_messages;
-        Rig rig(store, limits);
-        rig.paging.on_subscribe(1, rig.add("a"), 1'000);
-        rig.receive(1, 1'000);
-        CHECK_EQUAL(store.longest_page.load(), page_messages);
-    }
-}
-
 TEST_CASE("a_subscription_that_cannot_be_honoured_closes_its_connection") {
     FaultyStore store;
     Limits limits;
@@ -408,23 +393,6 @@ TEST_CASE("a_new_publish_does_not_overtake_a_waiting_one") {
     store.drain(); // frees the budget, although the second producer has not been resumed yet
     rig.paging.on_publish(3, 0, queue, body_of(3));
     CHECK(rig.sockets.clients[3].is_paused);
-}
-
-TEST_CASE("a_restart_with_many_backlogs_reserves_memory_for_few_reads") {
-    FaultyStore store;
-    for (Connection i = 0; i < 20; ++i) Rig(store, Limits{}).add_filled(std::to_string(i), 10);
-    store.is_hung = true;
-    Limits limits;
-    limits.max_reads = 2;
-    limits.page_bytes = 5 * message_bytes;
-    Rig rig(store, limits);
-    for (Connection i = 0; i < 20; ++i) rig.paging.on_subscribe(i, rig.add(std::to_string(i)), 10);
-    const std::int64_t stored_bytes = rig.paging.counted_bytes();
-    rig.step();
-    const auto reserved_bytes = static_cast<std::uint64_t>(rig.paging.counted_bytes() - stored_bytes);
-    store.is_hung = false;
-    CHECK(reserved_bytes > 0);
-    CHECK_AT_MOST(reserved_bytes, limits.max_reads * limits.page_bytes);
 }
 
 TEST_CASE("a_hung_query_is_cancelled_and_retried") {

@@ -26,8 +26,13 @@ inline std::size_t delivered_before_a_periodic_commit(Advice advice) {
     const qc_queue_id queue = group.add_queue(store);
     while (store->written < 1000) group.push(queue, ++store->written, message_bytes, Id{0});
     const auto acknowledge = [&](const auto& message) { group.ack(queue, message.sequence); };
-    std::size_t delivered = group.pull(queue, 20, acknowledge);
-    while (group.next_ready()) delivered += group.pull(queue, 20, acknowledge);
+    std::size_t delivered = 0;
+    try {
+        delivered += group.pull(queue, 20, acknowledge);
+        while (group.next_ready()) delivered += group.pull(queue, 20, acknowledge);
+    } catch (const queuecore::Error& error) {
+        CHECK_EQUAL(error.status(), QC_ERR_STORE);
+    }
     CHECK_EQUAL(group.missing_messages(), 1000 - delivered);
     return delivered;
 }
