@@ -54,6 +54,8 @@ struct Load {
 };
 
 inline void add_empty_queues(Broker& broker, const Load& load) {
+    // `all_wake` measures how soon thousands of queues get memory, so they must not also wait for their turn to read.
+    if (load.variant == Variant::all_wake) broker.set_max_reads(0);
     for (std::uint64_t i = 0; i < load.empty_queues; ++i) {
         Queue& queue = broker.add({128});
         queue.consume(load.credit_of_empty, 0);

@@ -47,6 +47,7 @@ TESTS_OF_FILE = {
     "reclaim.txt": RECLAIM_TESTS,
     "read_causes.txt": {"read_causes.rs": "timeout 600 cargo test --locked --quiet --test group read_causes::"},
     "missing.txt": {"missing.rs": "timeout 600 cargo test --locked --quiet --test group missing"},
+    "no_settings.txt": {"no_settings.rs": "timeout 600 cargo test --locked --quiet --test group no_settings::"},
     "read_pool.txt": READ_POOL_TESTS,
     "requeues.txt": {"requeues.rs": "timeout 600 cargo test --locked --quiet --test group requeues::"},
 }
