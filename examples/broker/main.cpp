@@ -66,9 +66,7 @@ struct OrderSink {
 
 int main() {
     const TemporaryFile file;
-    StoreLimits limits;
-    limits.max_message_bytes = 64 << 10; // well below the memory limit
-    MessageStore store(file.path(), limits);
+    MessageStore store(file.path());
     const queuecore::Usage memory(1 << 20); // far less than the backlog
     Options options;
     options.on_failure = [](const std::string& /*reason*/) { std::_Exit(1); }; // or the clients would wait indefinitely

@@ -23,10 +23,8 @@ struct Options {
     /// Bounds the acknowledged messages that are not yet deleted, apart from the prefetch windows. A crash redelivers them.
     /// With less than about 10,000, consumers cannot catch up with producers that saturate the store.
     std::size_t max_pending_deletes = 20'000;
-    /// The bodies of sent messages are released once this percentage of the memory limit is in use. Above 50, hung
-    /// consumers can starve the others.
-    int release_percent = 50;
-    /// The queues' maximum page size. With 0, each is derived from the write budget and the memory limit.
+    /// The queues' maximum page size, where 0 selects the library's default. Very busy queues need a larger page, or they
+    /// read their messages back from the store while other queues fill the memory; see bench/README.md.
     std::uint64_t page_bytes = 0;
     std::uint32_t page_messages = 0;
     /// The timeout of a store read. It should be far longer than any healthy read takes.
@@ -46,8 +44,6 @@ struct Options {
     /// Runs once on the loop when a connection has timed out. Close its socket, discard its queued writes, and call
     /// Consumers::disconnect(), here or in a later event. It must not throw. Without it, the timeout is only logged.
     std::function<void(ConnectionId)> on_send_timeout{};
-    /// The most store reads in progress. With 0, that is four per read connection, or two below a memory limit of 64 MiB.
-    std::size_t max_reads = 0;
     /// Transient bodies that the group has evicted or released may use this percentage of the memory limit, in addition to
     /// it, until they are spilled. If they need more, the group evicts all caches that it can. It refers to the limit that
     /// the broker's own tracker has at startup.

@@ -21,9 +21,8 @@ namespace example {
 /// backpressure, so let a connection wait for each confirm before it makes another one.
 class Queues {
   public:
-    Queues(Core& core, Producers& producers, Consumers& consumers, Transients& transients, StallWatch& stalls, std::uint64_t memory_limit)
-        : core_(core), producers_(producers), consumers_(consumers), transients_(transients), stalls_(stalls),
-          queue_options_(choose_page_size(core.options, memory_limit)) {}
+    Queues(Core& core, Producers& producers, Consumers& consumers, Transients& transients, StallWatch& stalls)
+        : core_(core), producers_(producers), consumers_(consumers), transients_(transients), stalls_(stalls) {}
 
     /// Returns the queue with this name, and creates it if necessary. If that is impossible, it logs the reason and
     /// returns 0, which all calls treat like a deleted queue. A queue survives a restart only once it has had a
@@ -101,20 +100,6 @@ class Queues {
     void stop() { sweeper_.submit_slices(); }
 
   private:
-    // One queue can have a whole write budget uncommitted, and as much again waiting for delivery. A page should hold
-    // both, if all reads together stay well below a quarter of the memory limit. It is smaller than the default of
-    // 1 MiB only if they would otherwise exceed that quarter.
-    static qc_queue_options choose_page_size(const Options& options, std::uint64_t memory_limit) {
-        const std::uint64_t affordable = std::min(2 * options.write_budget, memory_limit / 5 / options.max_reads);
-        const std::uint64_t least = default_page_bytes(memory_limit, options.max_reads);
-        const std::uint64_t bytes = std::clamp<std::uint64_t>(affordable, least, 16 << 20);
-        qc_queue_options page{};
-        page.page_bytes = options.page_bytes != 0 ? options.page_bytes : bytes;
-        const std::uint64_t messages = std::max<std::uint64_t>(bytes, 1 << 20) / 256; // so that bytes limit a page
-        page.page_messages = options.page_messages != 0 ? options.page_messages : messages;
-        return page;
-    }
-
     std::string obstacle_to_creating(const std::string& name) const {
         const std::size_t longest = core_.store.limits.max_name_bytes;
         if (core_.is_stopping) return "the broker has stopped";
@@ -127,7 +112,10 @@ class Queues {
         const std::uint64_t last = std::max(core_.last_sequence, stored.first_sequence - 1);
         const auto queue = std::make_shared<Queue>(
             Queue{core_.store, owning::ReadPool::Reader(core_.pool), stored.name, stored.number, stored.first_sequence, last, last});
-        queue->id = core_.group.add_queue(queue, queue_options_);
+        qc_queue_options options{};
+        options.page_bytes = core_.options.page_bytes;
+        options.page_messages = core_.options.page_messages;
+        queue->id = core_.group.add_queue(queue, options);
         core_.group.open(queue->id, stored.oldest_stored, stored.newest_stored); // a last of 0 means that it is empty
         queue->last_recovered = stored.newest_stored;
         stalls_.add(core_.group, queue->id, stored.name);
@@ -178,7 +166,6 @@ class Queues {
     Consumers& consumers_;
     Transients& transients_;
     StallWatch& stalls_;
-    const qc_queue_options queue_options_;
     Sweeper sweeper_{core_, core_.writer};
     std::map<std::string, qc_queue_id> by_name_;
     std::multiset<std::string> unfinished_deletions_; // the names that are not yet cleared in the store

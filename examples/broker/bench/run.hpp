@@ -22,8 +22,8 @@ struct Workload {
     std::size_t idle_queues = 0; ///< Their caches fill 70 % of the memory.
     Idle idle = Idle::no_consumers;
     std::uint64_t memory_limit = 640 << 20;
-    std::uint64_t page_bytes = 0;
-    std::uint32_t page_messages = 0;
+    std::uint64_t page_bytes = 8 << 20; ///< These queues are very busy, so a page holds two write budgets.
+    std::uint32_t page_messages = 32'768;
 };
 
 /// A negative value means that the workload does not measure it.

@@ -63,9 +63,11 @@ TEST_CASE("a_consumer_that_keeps_up_causes_no_reads") {
 }
 
 // One commit has far more messages and bytes than a default page, and the memory is already 70 % full.
-TEST_CASE("large_commits_cause_no_reads_under_memory_pressure") {
+TEST_CASE("large_commits_cause_no_reads_under_memory_pressure_with_a_larger_page") {
     Rig rig;
     rig.write_budget = 4 << 20;
+    rig.options.page_bytes = 8 << 20;
+    rig.options.page_messages = 32'768;
     rig.memory.set_limit(640 << 20);
     rig.restart();
     rig.run([&] {
@@ -198,12 +200,11 @@ TEST_CASE("a_slow_socket_with_a_large_prefetch_causes_few_put_backs") {
     CHECK_AT_MOST(rig.broker->delivery_stats().put_back, 1000);
 }
 
-// The upgrade notes recommend this for a small broker with few queues.
-TEST_CASE("a_larger_page_also_holds_more_small_messages") {
+TEST_CASE("a_larger_page_loads_a_backlog_of_small_messages_in_one_read") {
     Rig rig;
     store_backlog(rig, "q", 3000, 10);
     rig.memory.set_limit(4 << 20);
-    rig.options.page_bytes = 1 << 20;
+    rig.options.page_messages = 4096;
     rig.restart();
     rig.connect("q", 1, [](std::uint64_t /*sequence*/, const Body& /*body*/) {});
     wait_until([&] { return rig.broker->delivery_stats().delivered > 0; });
@@ -221,13 +222,17 @@ TEST_CASE("consumers_that_leave_do_not_disturb_the_turns_of_the_others") {
     first.receive(4);
 }
 
-TEST_CASE("messages_that_could_block_a_queue_cause_a_warning_at_startup") {
+TEST_CASE("a_hung_consumer_does_not_block_its_queue_at_a_message_above_the_memory_limit") {
     Rig rig;
-    for (const std::uint64_t excess : {0, 1}) {
-        rig.limits.max_message_bytes = rig.memory.limit() / 2 + excess;
-        rig.restart();
-        CHECK_EQUAL(Rig::has_logged("(" + std::to_string(rig.limits.max_message_bytes) + ") exceeds half"), excess > 0);
-    }
+    publish_orders(rig, "q", 1, 10);
+    rig.publish("q", order(11, 2 * rig.memory.limit()));
+    rig.wait_for_stored(11);
+    rig.restart();
+    Client(rig, "q", 10).forward(1, 10);
+    std::atomic<std::uint64_t> received{0};
+    rig.connect("q", 1, [&](std::uint64_t sequence, const Body& /*body*/) { received = sequence; });
+    wait_until([&] { return received != 0; });
+    CHECK_EQUAL(received, 11);
 }
 
 TEST_CASE("changing_the_prefetch_repeats_no_job") {
@@ -250,19 +255,6 @@ TEST_CASE("changing_the_prefetch_repeats_no_job") {
     worker.expect_nothing();
     worker.connection.close();
     Client(rig, "q", 10).forward(7, 9);
-}
-
-TEST_CASE("a_small_broker_reads_larger_pages_unless_its_read_limit_is_raised") {
-    for (const auto& [max_reads, page_messages] : {std::pair{0, 200}, {16, 100}, {4, 400}}) {
-        Rig rig;
-        store_backlog(rig, "q", 500);
-        rig.memory.set_limit(6400 * size_of(order(100)));
-        rig.options.max_reads = max_reads;
-        rig.restart();
-        Client(rig, "q", 1).receive(1);
-        rig.run([] {});
-        CHECK_EQUAL(rig.broker->group_stats().loaded, page_messages);
-    }
 }
 
 #endif

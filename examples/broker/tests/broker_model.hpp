@@ -16,7 +16,7 @@ class ModelRun {
     std::uint64_t play() {
         std::uint64_t spilled = 0;
         rig_.memory.set_limit(5000 << pick(6));
-        rig_.release_percent = static_cast<int>(pick(2) * 50);
+        if (pick(2) == 0) rig_.fill_half_of_memory();
         rig_.max_unsent_bytes = pick(3) * 2000;
         rig_.max_pending_deletes = 1 + pick(30);
         rig_.options.reserved_sequences = 1 << pick(12);

@@ -22,7 +22,6 @@ struct Rig : Fixture {
         store.emplace(file.path(), limits);
         options.write_budget = write_budget;
         options.max_pending_deletes = max_pending_deletes;
-        options.release_percent = release_percent;
         options.max_unsent_bytes = max_unsent_bytes;
         options.read_timeout = read_timeout;
         options.on_failure = [this](const std::string& /*reason*/) { failures += 1; };

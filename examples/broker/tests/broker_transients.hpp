@@ -136,7 +136,8 @@ TEST_CASE("transient_backlog_is_bounded_and_readable_while_inserts_fail") {
 
 TEST_CASE("transient_bodies_are_spilled_although_a_socket_has_a_copy") {
     TransientRig rig;
-    rig.release_percent = 0;
+    rig.memory.set_limit(1 << 20);
+    rig.fill_half_of_memory();
     rig.restart();
     std::vector<std::pair<std::uint64_t, Body>> in_socket;
     const Connection hung = rig.connect("a", 40, [&](std::uint64_t sequence, const Body& body) { in_socket.emplace_back(sequence, body); });
@@ -166,7 +167,8 @@ TEST_CASE("transient_bodies_that_are_released_but_not_acknowledged_stay_within_t
 
 TEST_CASE("transient_bodies_that_are_acknowledged_soon_after_their_release_are_not_written") {
     TransientRig rig;
-    rig.release_percent = 0;
+    rig.memory.set_limit(1 << 20);
+    rig.fill_half_of_memory();
     rig.restart();
     std::vector<std::uint64_t> delivered;
     const Connection client = rig.connect("a", 1, [&](std::uint64_t sequence, const Body&) { delivered.push_back(sequence); });
@@ -244,8 +246,7 @@ TEST_CASE("transient_purge_that_a_shutdown_interrupts_is_answered_as_unknown") {
 
 TEST_CASE("transient_deletes_that_are_stuck_are_reported_as_a_stalled_write") {
     TransientRig rig;
-    rig.release_percent = 0;
-    rig.restart();
+    rig.fill_half_of_memory();
     std::atomic<std::uint64_t> sequence{0};
     const Connection client = rig.connect("a", 1, [&](std::uint64_t delivered, const Body&) { sequence = delivered; });
     rig.send("a", 1, 1);

@@ -38,7 +38,13 @@ class Fixture {
         };
         log_warning = [](const std::string& text) { log_error("warning", text.c_str()); };
     }
-    ~Fixture() { CHECK_EQUAL(memory.bytes(), 0); }
+    ~Fixture() { CHECK_EQUAL(memory.bytes(), ballast_bytes_); }
+
+    // From this usage, the group releases sent bodies. Call it at most once, after setting the limit.
+    void fill_half_of_memory() {
+        ballast_bytes_ = memory.limit() / 2;
+        memory.increase(ballast_bytes_);
+    }
 
     // Runs statements in one transaction, on a connection of its own.
     void sql(const std::vector<std::string>& statements) const {
@@ -126,7 +132,6 @@ class Fixture {
     std::size_t write_budget = 16 * size_of(order(1));
     std::size_t max_pending_deletes = 20'000;
     std::chrono::milliseconds read_timeout = 1h;
-    int release_percent = 50;
     std::uint64_t max_unsent_bytes = 256 << 10;
     std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 
@@ -143,6 +148,7 @@ class Fixture {
     static inline std::mutex mutex_; // guards the two below
     static inline std::string log_;
     std::map<std::string, std::vector<int>> deliveries_;
+    std::uint64_t ballast_bytes_ = 0;
 };
 
 using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;

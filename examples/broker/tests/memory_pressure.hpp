@@ -58,10 +58,10 @@ class Client {
     std::shared_ptr<Inbox> inbox_ = std::make_shared<Inbox>();
 };
 
-// Restarts the broker with a backlog in "q", and a threshold at which it releases every body.
+// Restarts the broker with a backlog in "q", and a memory usage at which it releases every body.
 inline void restart_releasing_all(Rig& rig, int messages) {
     store_backlog(rig, "q", messages);
-    rig.release_percent = 0;
+    rig.fill_half_of_memory();
     rig.restart();
 }
 
@@ -169,7 +169,7 @@ TEST_CASE("many_backlogs_are_read_in_whole_pages_after_a_restart") {
 }
 
 // Each read may reserve a whole page.
-TEST_CASE("the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit") {
+TEST_CASE("the_reads_of_a_small_broker_stay_within_its_limit") {
     Rig rig;
     rig.memory.set_limit(4 << 20);
     for (int i = 0; i < 30; ++i) store_backlog(rig, std::to_string(i), 2);
@@ -177,7 +177,7 @@ TEST_CASE("the_reads_of_a_small_broker_reserve_at_most_a_quarter_of_its_limit") 
     disk::reads_hang = true;
     for (int i = 0; i < 30; ++i) Client(rig, std::to_string(i), 10);
     CHECK(rig.memory.bytes() > 0);
-    CHECK_AT_MOST(rig.memory.percent(), 25);
+    CHECK_AT_MOST(rig.memory.bytes(), rig.memory.limit());
     disk::reads_hang = false;
 }
 
