@@ -162,6 +162,7 @@ class SalvageTest(StoreTest):
                 body = (b"%d " % number).ljust(SIZES[LARGE if number in STORED[LARGE] else ORDERS], b"x")
                 self.assertTrue(message.body == body, f"message {number} is corrupt")
         self.new.stop()
+        self.assertNotIn("have left out", self.new.stderr, "a queue has stopped at the lost messages")
         self.assertEqual(query(self.new.database, "SELECT * FROM totals")[0][0], 0, "the total of the drained store")
         return delivered
 
@@ -213,6 +214,21 @@ class SalvageTest(StoreTest):
         missing = total - query(self.new.database, "SELECT * FROM totals")[0][0]
         self.assertIn(f"Missing: {missing} of the {total} bytes", self.report)
         self.assertEqual(self.deliveries(), without(lost))
+
+    @for_both_brokers
+    def test_no_saved_count_makes_a_queue_wait_for_lost_messages(self) -> None:
+        """A count that is too high would stop a broker that passes it to `open_counted`."""
+        leaves = self.pages("leaf")
+        damaged = leaves[len(leaves) // 3], self.middle_leaf(), leaves[-2]
+        expected = without(number for leaf in damaged for number in self.numbers_on(leaf))
+        self.assertNotEqual(expected, STORED)
+        for leaf in damaged:
+            self.overwrite(leaf)
+        self.salvage()
+        if self.is_stomp:  # The C++ store saves no number of messages.
+            counts = query(self.new.database, "SELECT inserts - deletes FROM totals")
+            self.assertEqual(counts, query(self.new.database, "SELECT count(*) FROM messages"))
+        self.assertEqual(self.deliveries(), expected)
 
     @for_both_brokers
     def test_a_message_that_ends_in_a_corrupt_block_is_not_delivered(self) -> None:
