@@ -34,6 +34,12 @@ struct DiskQuota {
         for_consumers.decrease(bytes);
     }
 
+    /// Follows a store's recount of its messages.
+    void correct(std::uint64_t old_bytes, std::uint64_t new_bytes) {
+        if (new_bytes > old_bytes) recover(new_bytes - old_bytes);
+        else release(old_bytes - new_bytes);
+    }
+
     queuecore::Usage for_producers, for_consumers;
 };
 

@@ -1,4 +1,4 @@
-// Creates, recovers, purges and deletes queues, and expires their messages.
+// Creates, recovers, purges and deletes queues, expires their messages, and skips those that the store has lost.
 //
 // Invariants:
 // 1. A queue continues above every sequence number that the broker has ever used, both after a restart and when it is
@@ -61,6 +61,21 @@ class Queues {
         const auto queue = core_.find(id);
         if (!queue || core_.is_stopping) return refuse(confirm);
         remove_ranges(queue, {{std::max(first, queue->first_sequence), std::min(last, queue->last_sequence)}}, confirm);
+    }
+
+    /// For an operator: gives up the messages at which the queue has stopped, because its reads leave them out. It then
+    /// releases the disk quota of all lost rows, even if no message was missing, so repeat it unless the outcome is
+    /// `stored`. That takes a scan of the store, during which no write completes.
+    void skip_missing(qc_queue_id id, const Confirm& confirm) {
+        const auto queue = core_.find(id);
+        if (!queue || core_.is_stopping) return refuse(confirm);
+        const std::uint64_t missing = core_.group.queue_missing_messages(id);
+        core_.group.skip_missing(id);
+        log_warning("queue " + queue->name + ": skipping " + std::to_string(missing) + " missing messages");
+        sweeper_.recount([this, confirm](Outcome outcome) {
+            if (outcome != Outcome::stored) return core_.answer(confirm, outcome);
+            transients_.recount([this, confirm](Outcome of_spills) { core_.answer(confirm, of_spills); });
+        });
     }
 
     /// Deletes a queue, and ends its subscriptions. Its name can be reused at once.

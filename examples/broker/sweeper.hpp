@@ -33,6 +33,15 @@ class Sweeper {
         submit_slices();
     }
 
+    /// Releases the disk quota of the rows that the store has lost. Calls `on_done` once, possibly before it returns.
+    void recount(const Confirm& on_done) {
+        if (core_.is_stopping) return on_done(Outcome::unknown);
+        writer_.submit(Recount{}, [this, on_done](const Recount& done, Outcome outcome) {
+            if (outcome == Outcome::stored) core_.disk.correct(done.old_bytes, done.new_bytes);
+            on_done(outcome);
+        });
+    }
+
     /// Once the broker is stopping, this ends the waiting ranges as `unknown`.
     void submit_slices() {
         while (!waiting_.empty() && (core_.is_stopping || rows_in_writer_ < max_rows)) {

@@ -35,7 +35,8 @@ struct Insert {
     std::optional<qc_key> key; ///< For deduplication.
 };
 
-/// Deletes one message, which must be in the store. Its size saves a lookup.
+/// Deletes one message, which no other change may delete. Its size saves a lookup. The store sets that to 0 if the row
+/// was lost, and a Recount has already subtracted it.
 struct Erase {
     QueueNumber queue;
     std::uint64_t sequence, disk_bytes;
@@ -52,6 +53,12 @@ struct EraseSlice {
     std::uint64_t next_bytes = 0; ///< The size of the range's oldest remaining message, or 0 if there is none.
 };
 
+/// Corrects the saved total after rows have been lost, whose sizes nobody knows. It scans all messages, while the other
+/// changes wait.
+struct Recount {
+    std::uint64_t old_bytes = 0, new_bytes = 0; ///< The store fills these in.
+};
+
 /// Makes a restart continue above this sequence number, for messages that are delivered without being stored.
 struct ReserveSequences {
     std::uint64_t last;
@@ -59,7 +66,7 @@ struct ReserveSequences {
 
 struct Change {
     /// Deletes have their own lane in the writer, so that they can free a full store while an insert is being retried.
-    /// A reservation joins them, because it needs no room either.
+    /// Reservations and recounts join them, because they need no room either.
     enum Lane { writes, deletes };
 
     Lane lane() const { return std::holds_alternative<Insert>(what) || std::holds_alternative<NameQueue>(what) ? writes : deletes; }
@@ -72,7 +79,7 @@ struct Change {
         return 0;
     }
 
-    std::variant<NameQueue, Insert, Erase, EraseSlice, ReserveSequences> what;
+    std::variant<NameQueue, Insert, Erase, EraseSlice, Recount, ReserveSequences> what;
     std::function<void(const Change&, Outcome)> on_done;
     std::uint64_t ticket = 0; ///< The store numbers each change at its first attempt, to recognize it in a retry.
 };

@@ -13,7 +13,8 @@ struct Rig : Fixture {
     }
 
     void stop() {
-        if (owner_) wait_until([&] { return broker->missing_messages() == 0; }); // a sweep may not have reported its removals yet
+        // A sweep may not have reported its removals yet.
+        if (owner_ && !may_lose_rows) wait_until([&] { return broker->missing_messages() == 0; });
         owner_.reset();
         subscriptions_.clear();
     }
@@ -87,6 +88,9 @@ struct Rig : Fixture {
 
     void purge(const std::string& name, const Confirm& confirm = [](Outcome) {}) const {
         run([&] { broker->queues().purge(id(name), confirm); });
+    }
+    void skip_missing(const std::string& name, const Confirm& confirm) const {
+        run([&] { broker->queues().skip_missing(id(name), confirm); });
     }
     void remove_queue(const std::string& name, const Confirm& confirm = [](Outcome) {}) const {
         run([&] { broker->queues().remove(name, confirm); });

@@ -3,6 +3,7 @@
 #include "broker_connections.hpp"
 #include "broker_consumers.hpp"
 #include "broker_deduplication.hpp"
+#include "broker_missing.hpp"
 #include "broker_model.hpp"
 #include "broker_producers.hpp"
 #include "broker_removal.hpp"

@@ -38,7 +38,10 @@ class Fixture {
         };
         log_warning = [](const std::string& text) { log_error("warning", text.c_str()); };
     }
-    ~Fixture() { CHECK_EQUAL(memory.bytes(), ballast_bytes_); }
+    ~Fixture() {
+        CHECK_EQUAL(memory.bytes(), ballast_bytes_);
+        CHECK(may_lose_rows || !has_logged("have left out")); // no correct path of a broker may stop a queue
+    }
 
     // From this usage, the group releases sent bodies. Call it at most once, after setting the limit.
     void fill_half_of_memory() {
@@ -70,6 +73,18 @@ class Fixture {
         store.reset();
         for (const char* suffix : {"", "-wal", "-shm"}) std::filesystem::remove(file.path() + suffix);
         crashed.observe([this](Sqlite& database) { database.run(("VACUUM INTO '" + file.path() + "'").c_str()); });
+    }
+
+    // Deletes messages without the broker's knowledge, in the database whose path has this suffix.
+    void lose_rows(int first, int last, const std::string& path_suffix = "") {
+        may_lose_rows = true;
+        const std::string orders = std::to_string(first) + " AND " + std::to_string(last);
+        const std::string statement = "DELETE FROM messages WHERE CAST(CAST(id AS TEXT) AS INTEGER) BETWEEN " + orders;
+        const auto erase = [&](Sqlite& database) {
+            database.run(statement.c_str());
+            CHECK_EQUAL(sqlite3_changes(database.handle()), last - first + 1);
+        };
+        observe(erase, path_suffix);
     }
 
     void fail_inserts(const std::string& condition = "true", const std::string& call = "io_error(1)") const {
@@ -133,6 +148,7 @@ class Fixture {
     std::size_t max_pending_deletes = 20'000;
     std::chrono::milliseconds read_timeout = 1h;
     std::uint64_t max_unsent_bytes = 256 << 10;
+    bool may_lose_rows = false;
     std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 
   private:

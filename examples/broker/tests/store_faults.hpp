@@ -245,7 +245,7 @@ TEST_CASE("many_backlogs_survive_a_restart_and_an_outage") {
     rig.replace_table("SELECT * FROM hidden WHERE io_error(1)");
     for (int i = 0; i < 500; ++i) rig.subscribe(std::to_string(i));
     rig.publish("0", order(3));
-    rig.wait_for_log("read: ");
+    rig.wait_for_log("read: queue ");
     rig.wait_for_log("write: ");
     rig.restore_table();
     for (int i = 0; i < 500; ++i) rig.expect_deliveries(std::to_string(i), 1, i == 0 ? 3 : 2);
@@ -267,7 +267,7 @@ TEST_CASE("an_invalid_page_does_not_end_the_broker") {
     restart_with_backlog(rig, 30);
     rig.replace_table("SELECT * FROM hidden UNION ALL SELECT * FROM hidden");
     rig.subscribe("q");
-    rig.wait_for_log(std::string("read: ") + qc_status_string(QC_ERR_STORE));
+    rig.wait_for_log(std::string("read: queue q: ") + qc_status_string(QC_ERR_STORE));
     rig.restore_table();
     rig.expect_deliveries("q", 1, 30);
     wait_until([&] { return rig.count_rows() == 0; });

@@ -26,6 +26,7 @@ struct Rig : Fixture {
         restart();
     }
     void publish(const std::string& queue, const Body& body) { server->publish(queue, body, count_outcome()); }
+    void skip_missing(const std::string& name, const Confirm& confirm) const { server->skip_missing(name, confirm); }
     Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
         Consumer* consumer = consumers.emplace_back(std::make_shared<Consumer>()).get();
         consumer->prefetch = 10;

@@ -2,6 +2,7 @@
 #define WITH_THREADS_RIG
 
 #include "../../broker/tests/busy_neighbours.hpp"
+#include "../../broker/tests/missing_rows.hpp"
 #include "../../broker/tests/shared_connections.hpp"
 
 TEST_CASE("a_former_consumer_cannot_acknowledge") {
@@ -24,6 +25,13 @@ TEST_CASE("a_reused_consumer_is_not_blocked_by_its_earlier_writes") {
     rig.expect_deliveries("q", 1, 1);
     rig.server->subscribe("q", rig.consumers.back());
     rig.expect_deliveries("q", 1, 1);
+}
+
+TEST_CASE("a_skip_with_a_mistyped_name_creates_no_queue") {
+    Rig rig;
+    CHECK(skip_and_wait(rig, "q") == Outcome::rejected);
+    rig.stop();
+    CHECK_EQUAL(rig.count_rows("queues"), 0);
 }
 
 TEST_CASE("shutdown_releases_producers_that_wait_for_the_budget") {
