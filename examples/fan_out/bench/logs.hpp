@@ -9,7 +9,7 @@ class Logs final : public Queues, fan_out::LogStore {
   public:
     // With `own_percent`, the topics get a child tracker with that share of the limit.
     explicit Logs(Simulation& world, long own_percent = 0)
-        : Queues(world, 4, false), own_memory_(world.limit * own_percent / 100, &memory_),
+        : Queues(world, Pages::standard, false), own_memory_(world.limit * own_percent / 100, &memory_),
           cache_(own_percent > 0 ? own_memory_ : memory_, *this, {store_connections}) {
         for (const auto& log : world.logs) logs_.emplace_back(cache_, logs_.size(), log.last);
         for (int c = 0; c < int(world.clients.size()); ++c) {

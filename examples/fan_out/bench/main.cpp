@@ -20,8 +20,8 @@ struct Row {
 
 Row compare(const std::string& name, const Workload& workload) {
     return {name,
-            {simulate<Logs>(workload), simulate<Queues>(workload), simulate<Queues>(workload, 1), simulate_best<Lru>(workload),
-             simulate_best<Refs>(workload)}};
+            {simulate<Logs>(workload), simulate<Queues>(workload), simulate<Queues>(workload, Queues::Pages::large),
+             simulate_best<Lru>(workload), simulate_best<Refs>(workload)}};
 }
 
 // Sums the reads and the times, and takes the highest peak.
