@@ -43,17 +43,18 @@ groups:
         annotations:
           summary: 'Store reads in group {{ $labels.group }} keep failing'
 
-      # Store reads have skipped committed messages, so consumers will not receive them. The `for` clause allows for rows
-      # that your broker has deleted, but not yet reported with `remove_message`.
-      # False alarms: a store that expires rows by itself, expiry that runs ahead of the reads without a pause, or
-      # acknowledged rows in the count for `open_counted`. If you have none of these, make this alert critical.
+      # A queue delivers nothing further, because its store's reads leave out committed messages. It resumes when the rows
+      # reappear, or when your broker calls `remove_message` or `skip_missing`. The `for` clause allows for a store that
+      # recovers by itself.
+      # If no message was lost, the store expires rows by itself (set `store_expires_rows`), your broker reports its
+      # deletes too late, or the count for `open_counted` was too high. The queue has stopped all the same.
       - alert: QueuecoreMessagesMissing
-        expr: queuecore_group_missing_messages > 0
-        for: 5m
+        expr: queuecore_queue_missing_messages > 0
+        for: 2m
         labels:
-          severity: warning
+          severity: critical
         annotations:
-          summary: 'Store reads in group {{ $labels.group }} have skipped committed messages (at least {{ $value | humanize }})'
+          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has stopped at committed messages that its store does not return (at least {{ $value | humanize }})'
 
       # A request has been blocked for over 10 seconds. Keep this threshold well below your producers' timeout, or they
       # will time out before the alert can fire.

@@ -115,7 +115,19 @@ inline void write_queued_reads(std::ostream& out, const std::map<std::string, st
 inline void write_missing_messages(std::ostream& out, const std::map<std::string, std::uint64_t>& groups) {
     const Metrics<std::uint64_t> metrics{out, "group", groups};
     const auto count = [](std::uint64_t messages) { return messages; };
-    metrics.write("gauge", "missing_messages", count, "Committed messages that store reads have skipped and the broker has not removed.");
+    metrics.write("gauge", "missing_messages", count,
+                  "Committed messages that queues are waiting for because store reads have left them out.");
+}
+
+inline void write_stopped_queues(std::ostream& out, const std::map<std::string, StoppedQueues>& groups) {
+    const char* metric = "queuecore_queue_missing_messages";
+    const char* help = "Committed messages at which a queue has stopped. Only stopped queues have a series.";
+    out << "# HELP " << metric << ' ' << help << "\n# TYPE " << metric << " gauge\n";
+    for (const auto& [group, queues] : groups) {
+        for (const auto& [queue, missing] : queues) {
+            out << metric << "{group=\"" << escaped(group) << "\",queue=\"" << escaped(queue) << "\"} " << missing << '\n';
+        }
+    }
 }
 
 // Only a stall of a minute or more names its queue. Otherwise each queue would get a series in time.

@@ -1,4 +1,5 @@
-// Finds the queues of a group that have stood still longest, without a long pause of the dispatcher.
+// Finds the queues of a group that have stood still longest, and those that have stopped at missing messages, without
+// a long pause of the dispatcher.
 #ifndef EXAMPLE_STALL_WATCH_HPP
 #define EXAMPLE_STALL_WATCH_HPP
 
@@ -8,6 +9,7 @@
 #include <array>
 #include <chrono>
 #include <deque>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -23,6 +25,9 @@ struct Stall {
 // The longest stall for each cause, so that a long wait for memory hides no read that hangs.
 inline constexpr std::array stall_causes{"read", "write", "memory"};
 using Stalls = std::array<Stall, stall_causes.size()>;
+
+// The number of missing messages of each queue that has stopped at some, by the queue's name.
+using StoppedQueues = std::map<std::string, std::uint64_t>;
 
 // It keeps its own list of the queues: the group's queues() would take milliseconds for 100,000. `Group` is a raw or an owning one.
 // Call add() and tick() on that group's thread, or inside with() of a SharedGroup.
@@ -60,6 +65,12 @@ class StallWatch {
         return published_consumer_;
     }
 
+    // Returns the queues that were stopped at missing messages in that sweep. Any thread may call it.
+    StoppedQueues stopped_queues() const {
+        const std::lock_guard lock(mutex_);
+        return published_stopped_;
+    }
+
   private:
     using Clock = std::chrono::steady_clock;
     // Two numbers that stay the same for as long as a wait gets no further. Empty: the queue does not wait for that.
@@ -76,6 +87,7 @@ class StallWatch {
         std::string name;
         std::uint64_t failed_reads = 0;
         std::uint64_t loaded = 0;
+        bool is_stopped = false;
         Clock::time_point retries_until{};
         Clock::time_point lacked_memory_at{};
         Waits waits{};
@@ -109,12 +121,14 @@ class StallWatch {
     template <typename Group>
     void visit(const Group& group, std::size_t count) {
         const Clock::time_point now = Clock::now();
+        const bool are_messages_missing = group.missing_messages() > 0;
         if (left_in_sweep_ == 0) left_in_sweep_ = queues_.size();
         for (; count > 0 && left_in_sweep_ > 0; --count, --left_in_sweep_) {
             Watched& queue = queues_.front();
             if (group.contains(queue.id)) {
                 const qc_cursor_stats stats = group.queue_stats(queue.id);
                 if (wait_for_memory(stats) && group.waits_for_memory(queue.id)) queue.lacked_memory_at = now;
+                note_missing(queue, stats, are_messages_missing ? group.queue_missing_messages(queue.id) : 0);
                 update(queue, stats, now);
                 rank_consumer_stall(queue, queue.consumers.update(group.queue_delivery_stats(queue.id), stats.held, now));
                 queues_.push_back(std::move(queue));
@@ -127,6 +141,14 @@ class StallWatch {
         const std::lock_guard lock(mutex_);
         published_ = std::exchange(longest_, {});
         published_consumer_ = std::exchange(longest_consumer_, {}).stall;
+        published_stopped_ = std::exchange(stopped_, {});
+    }
+
+    // Even a correct broker's queue lacks messages between a delete and its remove_message(), so a queue counts as stopped
+    // only once a read has failed too. It then stays stopped if its consumers leave. Call it before update().
+    void note_missing(Watched& queue, const qc_cursor_stats& stats, std::uint64_t missing) {
+        queue.is_stopped = missing > 0 && (queue.is_stopped || stats.failed_fetches != queue.failed_reads);
+        if (queue.is_stopped) stopped_[queue.name] += missing;
     }
 
     // Similar stalls overtake each other with every retry, and a new label would restart the alert. So the queue that the
@@ -140,7 +162,9 @@ class StallWatch {
     void update(Watched& queue, const qc_cursor_stats& stats, Clock::time_point now) {
         if (stats.failed_fetches != queue.failed_reads) queue.retries_until = now + max_pause_between_retries;
         if (stats.loaded != queue.loaded) queue.retries_until = {};
-        const Waits waits{wait_for_read(stats, now < queue.retries_until), wait_for_write(stats), wait_for_memory(stats)};
+        // A stopped queue has its own alert, and would otherwise hide another queue's hung read for as long as it is stopped.
+        const Wait read = queue.is_stopped ? std::nullopt : wait_for_read(stats, now < queue.retries_until);
+        const Waits waits{read, wait_for_write(stats), wait_for_memory(stats)};
         // `last_wait` outlasts the shortage if the consumer has no credit to pull again, so that stall only counts for as long
         // as the group confirms it. It keeps its beginning, because a poller may starve again at its next pull.
         const Times confirmed{now, now, queue.lacked_memory_at};
@@ -167,9 +191,11 @@ class StallWatch {
     Times earliest_{};
     ConsumerStall longest_consumer_; // in this sweep so far
     qc_queue_id named_consumer_ = 0;
+    StoppedQueues stopped_;    // in this sweep so far
     mutable std::mutex mutex_; // guards the members below
     Stalls published_{};
     Stall published_consumer_, reported_write_;
+    StoppedQueues published_stopped_;
 };
 
 } // namespace example

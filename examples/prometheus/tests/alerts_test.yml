@@ -168,16 +168,16 @@ tests:
           - exp_labels: {group: '1', queue: second, severity: warning}
             exp_annotations: {summary: Queue second of group 1 has had no acknowledgement for at least 10m 0s}
 
-  - name: one lost message raises an alert until it is dealt with, but expiries that are reported late do not
+  - name: a stopped queue raises an alert until it resumes, but a brief stop and expiries that are reported late do not
     interval: 1m
     input_series:
-      - {series: 'queuecore_group_missing_messages{group="lossy"}', values: 0 1x8 0}
-      - {series: 'queuecore_group_missing_messages{group="expiring"}', values: 0 900 40 7 0 300 20 0x3}
+      - {series: 'queuecore_queue_missing_messages{group="1", queue="lossy"}', values: _ 1x8 stale}
+      - {series: 'queuecore_queue_missing_messages{group="1", queue="recovers"}', values: _ _ _ 5 5 stale}
+      - {series: 'queuecore_group_missing_messages{group="expiring"}', values: 900 40 7 300 20x6}
     alert_rule_test:
       - alertname: QueuecoreMessagesMissing
-        eval_time: 6m
+        eval_time: 4m
         exp_alerts:
-          - exp_labels: {group: lossy, severity: warning}
-            exp_annotations: {summary: 'Store reads in group lossy have skipped committed messages (at least 1)'}
-      - alertname: QueuecoreMessagesMissing
-        eval_time: 10m
+          - exp_labels: {group: '1', queue: lossy, severity: critical}
+            exp_annotations: {summary: 'Queue lossy of group 1 has stopped at committed messages that its store does not return (at least 1)'}
+      - {alertname: QueuecoreMessagesMissing, eval_time: 10m, exp_alerts: []}

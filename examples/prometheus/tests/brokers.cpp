@@ -89,12 +89,6 @@ TEST_CASE("wasteful_reads") {
 
 TEST_CASE("queues_that_stand_still") {
     simulate("store_down", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), millisecond); });
-    simulate("failed_query_returns_empty_page", [](Watched& broker) {
-        broker.world.disk.hides_errors = true;
-        Queue* queue = broker.add_named("victim", 1, MiB, 0)[0];
-        queue->push_committed(100);
-        broker.at_onset([queue] { queue->consume(10, millisecond); });
-    });
     simulate("all_reads_hang", [](Watched& broker) { broker.fail_reads(broker.add_backlogs("victim"), hour); });
     simulate("hung_reads_block_the_line", [](Watched& broker) {
         broker.world.disk.read_time = tick;
@@ -144,6 +138,79 @@ TEST_CASE("queues_that_stand_still") {
     });
     simulate("lost_commit_without_consumers", [](Watched& broker) { broker.add_victim(0).write(hour); });
     simulate("batch_above_own_limit", [](Watched& broker) { broker.add_victim(1'000, 100'000).consume_batches(200, 200, tick); });
+}
+
+// After one failed read, every read returns an empty page. The victim has 100 messages that are only in the store, and
+// its neighbour needs no read.
+Queue& add_queue_with_empty_pages(Watched& broker) {
+    Queue* live = broker.add_named("live", 1, 1'000, 0)[0];
+    broker.acknowledge_every(*live, tick, 10, 50);
+    broker.every(second, [live] { live->push_committed(1); });
+    Queue& victim = *broker.add_named("victim", 1, MiB, 0)[0];
+    broker.memory.increase(broker.memory.limit());
+    victim.push_committed(100);
+    broker.memory.decrease(broker.memory.limit());
+    victim.reads_fail_after = millisecond; // the simulated consumer tolerates errors only after such a read
+    victim.stall(1);
+    broker.run(tick);
+    victim.detach();
+    broker.world.disk.hides_errors = true;
+    return victim;
+}
+
+TEST_CASE("a_brief_gap_creates_no_series_and_healthy_groups_are_not_asked_for_each_queue") {
+    struct EmptyStore : queuecore::Store {
+        std::size_t fetch(std::uint64_t, std::uint64_t, std::size_t, std::uint64_t, qc_message*) override { return 0; }
+    } store;
+    struct CountingGroup : queuecore::Group {
+        using Group::Group;
+        std::uint64_t queue_missing_messages(qc_queue_id queue) const {
+            questions += 1;
+            return Group::queue_missing_messages(queue);
+        }
+        mutable int questions = 0;
+    } group(queuecore::Usage(0));
+    StallWatch watch;
+    const qc_queue_id queue = group.add_queue(store);
+    group.open_counted(queue, 1, 3, 3);
+    watch.add(group, queue, "expiring");
+    CHECK_EQUAL(group.questions, 0);
+
+    qc_message message;
+    group.tick();
+    CHECK_EQUAL(group.pull(queue, &message, 1), 0);
+    CHECK_EQUAL(group.missing_messages(), 3);
+    simulated_ms += 5'000;
+    watch.tick(group);
+    CHECK_EQUAL(group.questions, 1);
+    CHECK_EQUAL(watch.stopped_queues().size(), 0);
+}
+
+TEST_CASE("queues_that_stop_at_missing_messages") {
+    simulate("failed_query_returns_empty_page", [](Watched& broker) { add_queue_with_empty_pages(broker).consume(10, millisecond); });
+    simulate("empty_pages_for_a_poller",
+             [](Watched& broker) { broker.every(20 * second, [&queue = add_queue_with_empty_pages(broker)] { queue.poll(50); }); });
+    simulate("rows_reported_a_minute_late", [](Watched& broker) {
+        Queue& queue = add_queue_with_empty_pages(broker);
+        queue.consume(10, millisecond);
+        broker.at_onset([&broker, &queue] {
+            CHECK_EQUAL(broker.first_group().missing_messages(), 100);
+            const qc_cursor_stats stats = queue.stats();
+            for (Count sequence = stats.first_stored; sequence <= stats.last_stored; ++sequence) {
+                broker.first_group().remove_message(queue.id(), sequence);
+            }
+        });
+    });
+    simulate("consumer_leaves_stopped_queue", [](Watched& broker) {
+        Queue& queue = add_queue_with_empty_pages(broker);
+        queue.consume(10, millisecond);
+        broker.at_onset([&queue] { queue.detach(); });
+    });
+    simulate("missing_messages_are_skipped", [](Watched& broker) {
+        Queue& queue = add_queue_with_empty_pages(broker);
+        queue.consume(10, millisecond);
+        broker.world.schedule.at(4 * minute, [&broker, &queue] { broker.first_group().skip_missing(queue.id()); });
+    });
 }
 
 TEST_CASE("brokers_that_stand_still") {

@@ -20,6 +20,7 @@ HEALTHY: dict[str, list[str]] = {
     "slow_consumer_at_own_limit": [],
     "long_jobs_at_own_limits": [],
     "rare_failed_read": [],
+    "rows_reported_a_minute_late": [],
     "consumer_pauses_during_read": [],
     "offline_subscribers": [],
     "offline_subscribers_at_busy_broker": [],
@@ -52,7 +53,10 @@ INCIDENTS: dict[str, list[str]] = {
     "pages_read_twice": ["ReadsWasted"],
     "store_down": ["ReadsFail", "QueueStandsStill"],
     "damaged_message": ["ReadsFail", "QueueStandsStill"],
-    "failed_query_returns_empty_page": ["MessagesMissing"],
+    "failed_query_returns_empty_page": ["MessagesMissing", "ReadsFail"],
+    "empty_pages_for_a_poller": ["MessagesMissing", "ReadsFail"],
+    "consumer_leaves_stopped_queue": ["MessagesMissing"],
+    "missing_messages_are_skipped": ["MessagesMissing", "ReadsFail"],
     "all_reads_hang": ["QueueStandsStill"],
     "hung_reads_block_the_line": ["QueueStandsStill"],
     "one_read_hangs": ["QueueStandsStill"],
@@ -136,12 +140,16 @@ def expect_alerts(matchers: str, names: list[str]) -> dict[str, object]:
 
 def test_of(broker: str, series: dict[str, list[str]]) -> dict[str, object]:
     alerts = (HEALTHY | INCIDENTS)[broker]
-    naming_a_queue = [name for name in alerts if name.startswith(("Queue", "Consumer"))]
+    naming_a_queue = [name for name in alerts if name.startswith(("Queue", "Consumer", "MessagesMissing"))]
     checks = [expect_alerts("", alerts), expect_alerts(', queue="victim"', naming_a_queue)]
     if "ConsumerStalled" in alerts:
         evaluations = 'sum by (queue) (count_over_time(ALERTS{alertname="QueuecoreConsumerStalled"}[7m59s]))'
         samples = [] if broker in RESOLVED else [{"labels": '{queue="victim"}', "value": 32}]
         checks.append({"expr": evaluations, "eval_time": "20m", "exp_samples": samples})
+    # Only a queue that is still stopped has a series.
+    is_stopped = "MessagesMissing" in alerts and broker != "missing_messages_are_skipped"
+    samples = [{"labels": '{queue="victim"}', "value": 100}] if is_stopped else []
+    checks.append({"expr": "sum by (queue) (queuecore_queue_missing_messages)", "eval_time": "20m", "exp_samples": samples})
     if "ShortPages" in alerts:
         samples = [{"labels": f'{{cause="{MAIN_CAUSES[broker]}"}}', "value": 1}]
         unhealthy = f'{CAUSE_QUERY} > 0 unless on (cause) {{cause=~"full_page|end_of_backlog"}}'

@@ -41,7 +41,7 @@ pass "distinct names get distinct and valid labels"
 quietly promtool check rules "$rules"
 quietly promtool check config examples/prometheus/scrape.yml
 grep -oP 'queuecore_\w+' "$rules" | while read -r metric; do
-    grep --quiet "^$metric{" "$work/metrics.txt" ||
+    grep --quiet "^# TYPE $metric " "$work/metrics.txt" ||
         { echo "$rules uses $metric, which the exporter does not print. Fix the rule or export the metric." >&2 && exit 1; }
 done
 pass "the scrape configuration and the rules are valid, and use only the exporter's metrics"

@@ -125,6 +125,7 @@ class Watched : public Broker {
             write_catch_up_reads(std::cout, {{name, first_group().catch_up_stats()}});
             write_read_causes(std::cout, {{name, first_group().read_causes()}});
             write_missing_messages(std::cout, {{name, first_group().missing_messages()}});
+            write_stopped_queues(std::cout, {{name, watch_.stopped_queues()}});
             write_trackers(std::cout, {{name, memory.stats()}, {name + "-writes", write_budget.stats()}});
             write_oldest_live_ids(std::cout, {{name, live_ids_.seconds()}});
         }
