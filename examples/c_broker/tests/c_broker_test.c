@@ -1,4 +1,5 @@
-// Tests that the C broker refuses the stores in which it would lose confirmed messages, and flags redeliveries after a crash.
+// Tests that the C broker refuses the stores in which it would lose confirmed messages, flags redeliveries after a crash,
+// and stops a queue at lost rows until the operator skips them.
 // It uses SQLite (sqlite3) through main.c. Each broker runs in a process of its own, because a refusal ends it.
 #define main example_main
 #include "../main.c" // NOLINT(bugprone-suspicious-include)
@@ -6,6 +7,7 @@
 
 #include "../../../tests/harness/check.h"
 
+#include <signal.h>
 #include <sys/wait.h>
 
 enum { STORED = 20, REFUSED = 1 };
@@ -65,12 +67,103 @@ static void a_log_without_its_database_is_kept(void) {
     CHECK_EQUAL(rename("moved", "store"), 0);
 }
 
+// Queue 0 and the hung queue each lose three rows. Queue 1 is healthy.
+enum { FIRST_LOST = 11, LOST = 3 };
+
+static int times_logged(const char *text) {
+    FILE *log = fopen("log", "r");
+    CHECK(log != NULL);
+    int count = 0;
+    for (char line[1000]; fgets(line, sizeof line, log) != NULL;) count += strstr(line, text) != NULL;
+    CHECK_EQUAL(fclose(log), 0);
+    return count;
+}
+// Failed checks still go to standard error.
+static void run_with_log(void) {
+    const int log = open("log", O_WRONLY | O_CREAT | O_APPEND, 0600), terminal = dup(STDERR_FILENO);
+    CHECK(log >= 0 && terminal >= 0 && dup2(log, STDERR_FILENO) >= 0);
+    tick(0); // shortens the waits for a gap, without ending the pause between two warnings
+    run_loop_once();
+    CHECK(dup2(terminal, STDERR_FILENO) >= 0 && close(log) == 0 && close(terminal) == 0);
+}
+static void execute_in(const char *path, const char *sql) {
+    sqlite3 *other = open_connection(path);
+    execute(other, sql);
+    close_connection(other);
+}
+static void check_quota(int messages_of_the_hung_queue) {
+    CHECK_EQUAL(qc_usage_bytes(disk_quota), messages_of_the_hung_queue * (int64_t)size_of(MAX_BODY_BYTES));
+}
+
+static void stop_two_queues(const char *path) {
+    check(qc_usage_increase(memory, MEMORY_LIMIT)); // so that nothing is cached
+    clients[0].to_publish = clients[1].to_publish = clients[HUNG].to_publish = STORED;
+    while (confirmed < 3 * STORED) run_loop_once();
+    check(qc_usage_decrease(memory, MEMORY_LIMIT));
+    execute_in(path, "DELETE FROM messages WHERE queue <> 1 AND sequence BETWEEN 11 AND 13;"
+                     "UPDATE queues SET size = size + 1000 WHERE queue = 0"); // corruption would bypass the trigger
+    on_subscribe(&queues[0], STORED);
+    on_subscribe(&queues[HUNG], STORED);
+    while (failed_reads < 6) run_with_log();
+    on_subscribe(&queues[1], STORED);
+    while (clients[1].acknowledged < STORED || deletes.count > 0) run_with_log();
+
+    qc_group_stats stats = {.struct_size = sizeof stats};
+    check(qc_group_get_stats(group, &stats));
+    const int warnings = times_logged("queue 0 has stopped: the store's reads have left out 3 of the committed messages from 11 to 13");
+    CHECK(warnings > 0);
+    CHECK_AT_MOST(warnings, 1 + (stats.ticks * TICK_MS / 10000));
+    CHECK(times_logged("queue 999 has stopped") > 0);
+    CHECK_EQUAL(clients[0].received, FIRST_LOST - 1);
+}
+
+static void skip_during_an_outage(const char *path) {
+    stop_two_queues(path);
+    execute_in(path, "DELETE FROM messages WHERE queue = 999 AND sequence = 1"); // its message is in flight
+    sqlite3 *migration = open_connection(path);
+    execute(migration, "BEGIN IMMEDIATE");
+    CHECK_EQUAL(raise(SIGUSR1), 0);
+    while (deletes.failures == 0) run_with_log();
+    close_connection(migration);
+
+    clients[0].received = clients[0].sent = clients[0].acknowledged += LOST;
+    clients[HUNG].received = clients[HUNG].sent += LOST;
+    while (clients[0].acknowledged < STORED || clients[HUNG].sent < STORED || deletes.count > 0) run_with_log();
+    CHECK_EQUAL(times_logged("skipped 3 missing message(s) of queue 0\n"), 1);
+    CHECK_EQUAL(times_logged("skipped 3 missing message(s) of queue 999\n"), 1);
+    CHECK_EQUAL(times_logged("skipped"), 2);
+    check_quota(STORED - LOST - 1);
+
+    on_ack(&queues[HUNG], 1);
+    while (deletes.count > 0) run_loop_once();
+    check_quota(STORED - LOST - 1);
+}
+
+static void pass_the_skipped_rows(const char *path) {
+    (void)path;
+    check_quota(STORED - LOST - 1);
+    clients[HUNG] = (client){.received = 1, .sent = 1};
+    on_subscribe(&queues[HUNG], FIRST_LOST - 2);
+    while (clients[HUNG].sent < FIRST_LOST - 1) run_loop_once();
+    clients[HUNG].received = clients[HUNG].sent += LOST;
+    on_subscribe(&queues[HUNG], STORED);
+    while (clients[HUNG].sent < STORED && failed_reads == 0) run_loop_once();
+    CHECK_EQUAL(failed_reads, 0);
+}
+
+static void lost_rows_stop_only_their_queues_and_leak_no_quota_once_skipped(void) {
+    CHECK_EQUAL(status_of(spawn(skip_during_an_outage, "lossy")), 0);
+    CHECK_EQUAL(status_of(spawn(pass_the_skipped_rows, "lossy")), 0);
+    CHECK(unlink("lossy") == 0 && unlink("lossy-wal") == 0 && unlink("lossy-shm") == 0 && unlink("log") == 0);
+}
+
 int main(void) {
     char directory[] = "/tmp/queuecore-group-test-XXXXXX";
     CHECK(mkdtemp(directory) != NULL && chdir(directory) == 0 && symlink("store", "link") == 0);
     a_second_broker_is_refused();
     a_log_without_its_database_is_kept();
     CHECK_EQUAL(status_of(spawn(receive_all_and_a_new_message, "link")), 0);
+    lost_rows_stop_only_their_queues_and_leak_no_quota_once_skipped();
     CHECK(unlink("store") == 0 && unlink("store-wal") == 0 && unlink("store-shm") == 0 && unlink("link") == 0);
     return rmdir(directory);
 }
