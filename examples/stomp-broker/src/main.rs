@@ -32,7 +32,7 @@ use std::time::Duration;
 use std::{process, thread};
 use store::{Commits, Store};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -48,6 +48,7 @@ async fn main() {
 
 async fn run(options: Options) -> Result {
     let mut stop_signal = pin!(watch_stop_signals()?);
+    let skip_signal = signal(SignalKind::user_defined1())?;
     let listener = TcpListener::bind(&options.listen)
         .await
         .map_err(|error| format!("cannot listen on {}: {error}", options.listen))?;
@@ -55,14 +56,14 @@ async fn run(options: Options) -> Result {
     let Some((reader, server, mut commits)) = recover(&options, &data, &mut stop_signal).await? else {
         return Ok(());
     };
-    warn_about_configuration(&options, address);
+    warn_if_reachable(address);
     _ = writeln!(io::stdout(), "listening on {address}, with data in {}", data.display());
 
     let shared = server.clone();
     thread::Builder::new()
         .name("full-store".into())
         .spawn(move || store::warn_while_full(&shared, reader))?;
-    let exit_code = serve(&options, &listener, &server, &mut commits, stop_signal).await;
+    let exit_code = serve(&options, &listener, &server, &mut commits, stop_signal, skip_signal).await;
     // Exit without joining the threads, which a hung disk could block. All confirmed changes are durable.
     process::exit(exit_code)
 }
@@ -112,19 +113,11 @@ async fn recover(
     }
 }
 
-fn warn_about_configuration(options: &Options, address: SocketAddr) {
+fn warn_if_reachable(address: SocketAddr) {
     if address.ip() != Ipv4Addr::LOCALHOST && address.ip() != Ipv6Addr::LOCALHOST {
         log::write(format_args!(
             "warning: this broker is an example without authentication, so anyone who can reach {address} can read \
              and write all queues"
-        ));
-    }
-    let max_message_bytes = stomp::MAX_BODY_BYTES as u64 + options.max_header_bytes;
-    if max_message_bytes > options.memory_limit / 2 {
-        log::write(format_args!(
-            "warning: the maximum message size ({max_message_bytes} bytes with headers) exceeds half of the memory \
-             limit, so one hung consumer can block its queue at a large message; raise --memory-limit to {}MiB or more",
-            (2 * max_message_bytes).div_ceil(1 << 20)
         ));
     }
 }
@@ -136,6 +129,7 @@ async fn serve(
     server: &Arc<Server>,
     commits: &mut Commits,
     stop_signal: impl Future<Output = ()>,
+    mut skip_signal: Signal,
 ) -> i32 {
     let accept = async || {
         let (socket, _) = listener.accept().await?;
@@ -150,10 +144,16 @@ async fn serve(
             status_line.log(server);
         }
     };
+    let skip_on_request = async {
+        while skip_signal.recv().await.is_some() {
+            server.broker().request_skip();
+        }
+    };
     let serve_until_signal = async {
         tokio::select! {
             () = server.listen(accept) => {}
             () = log_status => {}
+            () = skip_on_request => {}
             () = stop_signal => {}
         }
         server.shut_down().await;

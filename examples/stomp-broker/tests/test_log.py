@@ -19,9 +19,10 @@ class Log(BrokerTest):
         broker.connect().subscribe(queue).consume(3000)
         broker.wait_for_log("backlog 0 (0.0 MiB), memory 0.0 of 1.0 MiB")
         log = broker.stderr
-        lines = re.findall(r"(\d+) messages in, (\d+) out, .* (\d+) store reads, ([\d.]+) messages per read, \d+ e", log)
+        lines = re.findall(r"(\d+) messages in, (\d+) out, .* (\d+) store reads, ([\d.]+) messages per read, (\d+) e", log)
         self.assertEqual([sum(int(line[column]) for line in lines) for column in (0, 1)], [3000, 3000])
-        self.assertAlmostEqual(sum(int(reads) * float(size) for *_, reads, size in lines), 3000, delta=300)
+        kept = sum(int(reads) * float(size) - int(evicted) for *_, reads, size, evicted in lines)
+        self.assertAlmostEqual(kept, 3000, delta=30)
         time.sleep(2.2)
         self.assertEqual(broker.stderr, log)
 
@@ -42,10 +43,6 @@ class Log(BrokerTest):
                 broker.connect().subscribe(queue, prefetch=2).consume(count)
             broker.stop()
             broker.wait_for_log(f" evicted, main cause of short pages: {cause}\n" if cause else " evicted\n")
-
-    def test_a_memory_limit_below_two_messages_causes_a_warning(self) -> None:
-        self.assertIn("raise --memory-limit to 3MiB", self.start_broker(memory=2 * MIB).stderr)
-        self.assertNotIn("--memory-limit", self.start_broker(memory=3 * MIB).stderr)
 
     def test_discarded_messages_are_logged_without_flooding_the_log(self) -> None:
         broker, queue = self.start_broker(), new_queue()

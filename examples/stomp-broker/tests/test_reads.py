@@ -22,3 +22,11 @@ class Reads(BrokerTest):
         for _ in range(count):
             self.assertEqual(len(consumer.receive().body), size)
         self.assertAlmostEqual((bytes_read(broker) - before) / (count * size), 1.05, delta=0.15)
+
+    def test_a_hung_consumer_does_not_block_a_message_as_large_as_the_memory_limit(self) -> None:
+        broker, queue = self.start_broker(memory=MIB), new_queue()
+        hung = broker.connect().publish(queue, range(4), 100 * KIB).subscribe(queue, prefetch=4)
+        for _ in range(4):
+            hung.receive()
+        broker.connect().publish(queue, range(4, 7), MIB)
+        self.assertEqual(broker.connect().subscribe(queue).consume(3), [4, 5, 6])

@@ -7,7 +7,8 @@ use super::subscriptions::{AckMode, Subscription, SubscriptionName, Subscription
 use crate::store::{MessageId, Row, disk_size, fail_if_corrupt};
 use crate::{Result, stomp};
 use bytes::Bytes;
-use queuecore::owning::{MessageRef, QueueId};
+use queuecore::Error;
+use queuecore::owning::{MessageRef, PullError, QueueId};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -41,8 +42,13 @@ impl Broker {
         }
         let takers = queue.turns.iter().take(MAX_PULL).filter_map(|id| subscriptions.get(*id).ok());
         let credit: usize = takers.map(|subscription| subscriptions.credit(subscription)).sum();
+        let (name, number) = (queue.name.clone(), queue.number);
         let mut deliveries = match queues.group.pull(id, credit.min(MAX_PULL)) {
             Ok(deliveries) => deliveries,
+            Err(PullError::Group(Error::Missing { first, last, messages })) => {
+                let ids = MessageId::new(number, first)..=MessageId::new(number, last);
+                return Ok(self.stopped.entry(id).or_default().warn(&name, ids, messages));
+            }
             Err(error) => {
                 fail_if_corrupt(&error)?;
                 // No message is lost, and the queue is ready again within two ticks.

@@ -57,7 +57,7 @@ impl DiskQuota {
     }
 
     pub fn bytes(&self) -> u64 {
-        self.stored.bytes() as u64
+        self.stored.bytes().max(0) as u64 // it can be negative between two recounts
     }
 
     pub fn waiting_producers(&self) -> usize {
@@ -88,6 +88,12 @@ impl DiskQuota {
         };
         worker.allowed_bytes -= allowance;
         worker.borrowed_bytes = worker.borrowed_bytes.saturating_sub(repaid);
+    }
+
+    /// Releases the bytes of vanished rows, or counts them again if they were released twice.
+    pub fn correct(&self, lost_bytes: i64) -> Result {
+        let bytes = lost_bytes.unsigned_abs();
+        if lost_bytes >= 0 { self.release(bytes) } else { self.recover(bytes) }
     }
 
     /// Call it when a delete is submitted. The writer frees that space before it is needed for an insert.

@@ -8,7 +8,7 @@ mod encoder;
 #[cfg(any(test, fuzzing))]
 pub mod tests;
 
-pub use decoder::{Decoder, MAX_BODY_BYTES};
+pub use decoder::Decoder;
 pub use encoder::{Content, Message, connected, error, receipt};
 
 /// On the wire, the versions differ in how they escape headers.

@@ -67,6 +67,10 @@ pub struct Position {
 }
 
 impl Position {
+    pub fn backlog(self) -> i64 {
+        self.inserts as i64 - self.deletes as i64
+    }
+
     pub fn has_reached(self, other: Position) -> bool {
         self.inserts >= other.inserts && self.deletes >= other.deletes
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariants, which hold after every transaction:
 //! 1. The table `totals` has the size of all messages and the highest sequence number ever stored, so startup needs no
-//!    scan, and no message ID is used twice.
+//!    scan, and no message ID is used twice. If rows vanish, `recount` corrects it.
 //! 2. It also has the writer's position. A commit that reports an error may have been applied, so a retry skips exactly
 //!    the changes before that position, however the writer has split the batch.
 
@@ -16,6 +16,7 @@ mod full_store;
 mod key_log;
 mod log_check;
 mod pages;
+mod recount;
 mod recovery;
 mod sqlite_file;
 mod writer;
@@ -24,6 +25,7 @@ pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
 pub use errors::{explain_at_startup, fail_if_corrupt, is_busy, with_io_errors};
 pub use full_store::warn_while_full;
 pub use pages::read_page;
+pub use recount::Lost;
 pub use writer::{Commit, Commits, Writer};
 
 use crate::options::Options;
@@ -59,6 +61,8 @@ pub struct StoredQueue {
 pub struct Store {
     database: Database,
     keys: KeyLog,
+    /// Whether a delete has not found its row since the last recount.
+    has_missed_rows: bool,
 }
 
 impl Store {
@@ -71,7 +75,7 @@ impl Store {
                 errors::SALVAGE_ADVICE
             ));
         }
-        let mut store = Store { database, keys: KeyLog::new(options) };
+        let mut store = Store { database, keys: KeyLog::new(options), has_missed_rows: false };
         store.correct_key_time()?;
         Ok(store)
     }
@@ -118,7 +122,8 @@ impl Store {
                 inserts.get((totals.position.inserts - start.inserts) as usize..).unwrap_or_default();
             let deletes =
                 deletes.get((totals.position.deletes - start.deletes) as usize..).unwrap_or_default();
-            delete_messages(connection, deletes, &mut totals)?; // first, so that the inserts can reuse the pages
+            // The deletes come first, so that the inserts can reuse their pages.
+            self.has_missed_rows |= delete_messages(connection, deletes, &mut totals)? < deletes.len();
             insert_messages(connection, inserts, &mut totals)?;
             self.keys.append(
                 connection,
@@ -170,15 +175,17 @@ fn insert_messages(connection: &Connection, inserts: &[Insert], totals: &mut Tot
     Ok(())
 }
 
-/// Consumers mostly acknowledge in order, so a few ranges cover all the rows.
-fn delete_messages(connection: &Connection, deletes: &[Row], totals: &mut Totals) -> rusqlite::Result<()> {
+/// Consumers mostly acknowledge in order, so a few ranges cover all the rows. Returns how many it has found.
+fn delete_messages(connection: &Connection, deletes: &[Row], totals: &mut Totals) -> rusqlite::Result<usize> {
     let mut statement = connection.prepare_cached("DELETE FROM messages WHERE id BETWEEN ? AND ?")?;
     let mut ids = Vec::from_iter(deletes.iter().map(|row| row.id.0));
     ids.sort_unstable();
+    let mut found = 0;
     for range in ids.chunk_by(|id, next| id + 1 == *next) {
-        statement.execute([range[0], range[range.len() - 1]])?;
+        found += statement.execute([range[0], range[range.len() - 1]])?;
     }
-    totals.disk_bytes -= deletes.iter().map(|row| row.disk_bytes).sum::<u64>();
+    // A recount may already have subtracted these rows.
+    totals.disk_bytes = totals.disk_bytes.saturating_sub(deletes.iter().map(|row| row.disk_bytes).sum());
     totals.position.deletes += deletes.len() as u64;
-    Ok(())
+    Ok(found)
 }

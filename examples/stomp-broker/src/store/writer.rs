@@ -9,13 +9,14 @@
 
 use super::errors::{explain, is_temporary, with_io_errors};
 use super::full_store::IS_DISK_FULL;
-use super::{Insert, Position, Row, Store};
+use super::recount::Schedule;
+use super::{Insert, Lost, Position, Row, Store, Totals, disk_size};
 use crate::{Result, log};
 use rusqlite::ErrorCode;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
@@ -31,6 +32,8 @@ const MAX_DELETED_BYTES: u64 = 8 << 20;
 pub struct Commit {
     pub inserts: Vec<Insert>,
     pub durable: Position,
+    /// The result of a recount, which has a transaction of its own.
+    pub lost: Option<Lost>,
 }
 
 /// Ends with an error if the store has failed in a way that no retry can fix.
@@ -39,6 +42,7 @@ pub type Commits = UnboundedReceiver<Result<Commit>>;
 enum Change {
     Insert(Insert),
     Delete(Row),
+    Recount,
     Checkpoint { done: oneshot::Sender<()> },
 }
 
@@ -49,10 +53,19 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn start(store: Store, durable: Position) -> Result<(Writer, Commits)> {
+    pub fn start(store: Store, totals: &Totals) -> Result<(Writer, Commits)> {
         let ((changes, inbox), (reports, commits)) = (channel(), unbounded_channel());
-        let failures = log::Throttled::default();
-        let mut lanes = Lanes { store, inserts: Vec::new(), deletes: Vec::new(), durable, reports, failures };
+        let mut lanes = Lanes {
+            store,
+            inserts: Vec::new(),
+            deletes: Vec::new(),
+            durable: totals.position,
+            saved: totals.position,
+            counted_bytes: totals.disk_bytes as i64,
+            recounts: Schedule::default(),
+            reports,
+            failures: log::Throttled::default(),
+        };
         thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = lanes.run(&inbox) {
                 _ = lanes
@@ -60,7 +73,7 @@ impl Writer {
                     .send(Err(format!("the store has failed permanently: {}", explain(&error)).into()));
             }
         })?;
-        Ok((Writer { changes, submitted: durable }, commits))
+        Ok((Writer { changes, submitted: totals.position }, commits))
     }
 
     /// The position just after the last submitted changes.
@@ -78,6 +91,10 @@ impl Writer {
         _ = self.changes.send(Change::Delete(row));
     }
 
+    pub fn recount(&self) {
+        _ = self.changes.send(Change::Recount);
+    }
+
     pub fn checkpoint(&self) -> oneshot::Receiver<()> {
         let (done, completion) = oneshot::channel();
         _ = self.changes.send(Change::Checkpoint { done });
@@ -90,6 +107,11 @@ struct Lanes {
     inserts: Vec<Insert>,
     deletes: Vec<Row>,
     durable: Position,
+    /// The same position in the store's totals, where a recount adds the vanished messages to the deletes.
+    saved: Position,
+    /// What the committed changes add up to in the broker's disk quota.
+    counted_bytes: i64,
+    recounts: Schedule,
     reports: UnboundedSender<Result<Commit>>,
     failures: log::Throttled,
 }
@@ -98,6 +120,7 @@ impl Lanes {
     fn run(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<()> {
         let mut backoff = MIN_BACKOFF;
         while self.receive(inbox)? {
+            self.recount_if_due()?; // even while inserts fail, because a stopped queue may be what fills the disk
             if self.try_commit(self.inserts.len(), self.next_deletes())? {
                 self.failures.resolve("writes have resumed");
                 IS_DISK_FULL.store(false, Ordering::Relaxed);
@@ -116,11 +139,15 @@ impl Lanes {
     /// corrects the key log, and fails if that meets a permanent error. Returns false once the `Writer` has been dropped.
     fn receive(&mut self, inbox: &Receiver<Change>) -> rusqlite::Result<bool> {
         loop {
-            let is_idle = self.inserts.is_empty() && self.deletes.is_empty();
+            let is_idle =
+                self.inserts.is_empty() && self.deletes.is_empty() && !self.recounts.is_due(&self.store);
             match inbox.recv_timeout(if is_idle { IDLE_TIMEOUT } else { Duration::ZERO }) {
                 Ok(Change::Insert(insert)) => self.inserts.push(insert),
                 Ok(Change::Delete(row)) => self.deletes.push(row),
+                Ok(Change::Recount) => self.recounts.request(),
                 Ok(Change::Checkpoint { done }) => {
+                    self.recounts.end_pause(); // this is the last chance for a repeat
+                    self.recount_if_due()?;
                     if let Err(error) = self.store.database.empty_log() {
                         log::write(format_args!("warning: the final checkpoint has failed: {error}"));
                     }
@@ -156,22 +183,54 @@ impl Lanes {
 
     /// Commits this many changes from the front of each lane. Returns false after an error that may be temporary.
     fn try_commit(&mut self, inserts: usize, deletes: usize) -> rusqlite::Result<bool> {
-        let commit = || self.store.commit(self.durable, &self.inserts[..inserts], &self.deletes[..deletes]);
-        match with_io_errors(commit) {
-            Ok(()) => {
-                self.durable.inserts += inserts as u64;
-                self.durable.deletes += deletes as u64;
-                self.deletes.drain(..deletes);
-                let inserts = self.inserts.drain(..inserts).collect();
-                _ = self.reports.send(Ok(Commit { inserts, durable: self.durable }));
-                Ok(true)
-            }
+        let commit = || self.store.commit(self.saved, &self.inserts[..inserts], &self.deletes[..deletes]);
+        let result = with_io_errors(commit);
+        let Some(()) = self.unless_temporary(result)? else { return Ok(false) };
+        for position in [&mut self.durable, &mut self.saved] {
+            position.inserts += inserts as u64;
+            position.deletes += deletes as u64;
+        }
+        let inserts = Vec::from_iter(self.inserts.drain(..inserts));
+        self.counted_bytes +=
+            inserts.iter().map(|insert| disk_size(insert.content.len()) as i64).sum::<i64>();
+        self.counted_bytes -= self.deletes.drain(..deletes).map(|row| row.disk_bytes as i64).sum::<i64>();
+        _ = self.reports.send(Ok(Commit { inserts, durable: self.durable, lost: None }));
+        Ok(true)
+    }
+
+    fn recount_if_due(&mut self) -> rusqlite::Result<()> {
+        if !self.recounts.is_due(&self.store) {
+            return Ok(());
+        }
+        let (start, result) = (Instant::now(), with_io_errors(|| self.store.recount(self.saved)));
+        self.recounts.note_scan(start);
+        // Commits continue until the next attempt, because a bad sector can fail every scan.
+        let Some((saved, bytes)) = self.unless_temporary(result)?.flatten() else { return Ok(()) };
+        while let result = with_io_errors(|| self.store.save_recount(saved, bytes))
+            && self.unless_temporary(result)?.is_none()
+        {
+            thread::sleep(MAX_BACKOFF);
+        }
+        let lost = Lost {
+            messages: self.saved.backlog() - saved.backlog(),
+            bytes: self.counted_bytes - bytes as i64,
+        };
+        (self.saved, self.counted_bytes) = (saved, bytes as i64);
+        self.recounts.note_success();
+        _ = self.reports.send(Ok(Commit { inserts: Vec::new(), durable: self.durable, lost: Some(lost) }));
+        Ok(())
+    }
+
+    /// Logs an error that may be temporary, and returns `None` for it.
+    fn unless_temporary<T>(&mut self, result: rusqlite::Result<T>) -> rusqlite::Result<Option<T>> {
+        match result {
+            Ok(value) => Ok(Some(value)),
             Err(error) if is_temporary(&error) => {
                 if error.sqlite_error_code() == Some(ErrorCode::DiskFull) {
                     IS_DISK_FULL.store(true, Ordering::Relaxed);
                 }
                 self.failures.warn(format_args!("a write has failed and will be retried: {error}"));
-                Ok(false)
+                Ok(None)
             }
             Err(error) => Err(error),
         }
