@@ -215,8 +215,10 @@ impl Ledger {
     /// start to `end`.
     pub fn count_missing(&self, end: u64, loaded: &[Message], unread: Unread<'_>) -> u64 {
         let in_batch = loaded.partition_point(|message| message.sequence <= self.batch_last);
-        let lack = |expected: u32, found: usize, last| {
-            u64::from(expected).saturating_sub(found as u64 + unread.max_messages(end, last))
+        let lack = |expected: u32, found: usize, last| match u64::from(expected).saturating_sub(found as u64)
+        {
+            0 => 0,
+            rest => rest.saturating_sub(unread.max_messages(end, last)),
         };
         let later =
             if end > self.batch_last + 1 { lack(self.after_batch, loaded.len() - in_batch, END) } else { 0 };
