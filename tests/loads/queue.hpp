@@ -20,7 +20,7 @@ struct Disk {
     Nanoseconds write_time = 0; // 0: a message is stored before its push
     bool commits_in_groups = false;
     bool returns_short_pages = false;
-    bool hides_errors = false; // every read returns an empty page, which loses its messages
+    bool hides_errors = false; // every read returns an empty page, which stops its queue
     Nanoseconds flooded_until = 0;
 };
 

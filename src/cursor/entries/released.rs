@@ -29,6 +29,11 @@ impl Entries {
         Some((&mut self.chunks[at].items[place], was_released))
     }
 
+    /// Whether any body has been released, even if its message is gone by now.
+    pub fn has_released(&self) -> bool {
+        self.has_released
+    }
+
     /// Whether a message is in flight and its body has been released.
     pub fn is_released(&mut self, sequence: u64) -> bool {
         self.find(sequence, InFlight).is_some_and(|(at, place)| self.chunks[at].is_released(place))
