@@ -73,12 +73,13 @@ struct MemoryStore : Store {
         });
         pending.emplace_back([done] { done(true); });
     }
-    void erase(const std::string& queue, Sequence sequence, std::function<void()> done) override {
-        pending.emplace_back([this, queue, sequence] {
+    void erase(const std::string& queue, Sequence sequence, std::function<void(bool)> done) override {
+        const auto was_stored = std::make_shared<bool>();
+        pending.emplace_back([this, queue, sequence, was_stored] {
             const std::lock_guard lock(mutex);
-            tables[queue].rows.erase(sequence);
+            *was_stored = tables[queue].rows.erase(sequence) > 0;
         });
-        pending.push_back(done);
+        pending.emplace_back([done, was_stored] { done(*was_stored); });
     }
     void drain() override { run_all(pending); }
     void select(std::size_t /*worker*/, const std::string& queue, Page& page) override {

@@ -34,7 +34,7 @@ struct Dispatcher {
 struct Store {
     virtual ~Store() = default;
     virtual void insert(const std::string& queue, Sequence, Body, std::function<void(bool is_stored)> done) = 0;
-    virtual void erase(const std::string& queue, Sequence, std::function<void()> done) = 0;
+    virtual void erase(const std::string& queue, Sequence, std::function<void(bool was_stored)> done) = 0;
     virtual void drain() = 0; // waits for the pending inserts and deletes, and runs their callbacks
     virtual void select(std::size_t worker, const std::string& queue, Page&) = 0; // runs on a worker thread
     virtual void cancel_select(std::size_t worker) = 0;                           // runs on another thread

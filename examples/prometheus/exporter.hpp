@@ -115,8 +115,7 @@ inline void write_queued_reads(std::ostream& out, const std::map<std::string, st
 inline void write_missing_messages(std::ostream& out, const std::map<std::string, std::uint64_t>& groups) {
     const Metrics<std::uint64_t> metrics{out, "group", groups};
     const auto count = [](std::uint64_t messages) { return messages; };
-    metrics.write("gauge", "missing_messages", count,
-                  "Committed messages that queues are waiting for because store reads have left them out.");
+    metrics.write("gauge", "missing_messages", count, "Committed messages at which queues have stopped, because reads leave them out.");
 }
 
 inline void write_stopped_queues(std::ostream& out, const std::map<std::string, StoppedQueues>& groups) {

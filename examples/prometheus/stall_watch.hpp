@@ -128,7 +128,7 @@ class StallWatch {
             if (group.contains(queue.id)) {
                 const qc_cursor_stats stats = group.queue_stats(queue.id);
                 if (wait_for_memory(stats) && group.waits_for_memory(queue.id)) queue.lacked_memory_at = now;
-                note_missing(queue, stats, are_messages_missing ? group.queue_missing_messages(queue.id) : 0);
+                note_missing(queue, are_messages_missing ? group.queue_missing_messages(queue.id) : 0);
                 update(queue, stats, now);
                 rank_consumer_stall(queue, queue.consumers.update(group.queue_delivery_stats(queue.id), stats.held, now));
                 queues_.push_back(std::move(queue));
@@ -144,10 +144,9 @@ class StallWatch {
         published_stopped_ = std::exchange(stopped_, {});
     }
 
-    // Even a correct broker's queue lacks messages between a delete and its remove_message(), so a queue counts as stopped
-    // only once a read has failed too. It then stays stopped if its consumers leave. Call it before update().
-    void note_missing(Watched& queue, const qc_cursor_stats& stats, std::uint64_t missing) {
-        queue.is_stopped = missing > 0 && (queue.is_stopped || stats.failed_fetches != queue.failed_reads);
+    // Call it before update().
+    void note_missing(Watched& queue, std::uint64_t missing) {
+        queue.is_stopped = missing > 0;
         if (queue.is_stopped) stopped_[queue.name] += missing;
     }
 

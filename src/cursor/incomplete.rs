@@ -8,8 +8,11 @@
 //! at once would not do: while old messages expire continuously, every page begins with rows that have just been deleted.
 //!
 //! If the page is still incomplete after that, the queue drops it and reads the gap again. Only the second incomplete
-//! page in a row fails its read, with [`Error::Missing`]. That read is retried like any other, so a stopped queue
-//! reads about once per 100 ticks, and resumes by itself if the rows reappear.
+//! page in a row fails its read, with [`Error::Missing`], and the queue has then *stopped*. That read is retried like
+//! any other, so the queue resumes by itself if the rows reappear.
+//!
+//! A stop can last for days, so a stopped queue drops each incomplete page at once, and keeps no memory from other
+//! queues. It still waits 100 ticks before it fails that read, which spares the store.
 
 use super::end_of_call::Notify;
 use super::ledger::{self, ReadKind, Unread};
@@ -57,15 +60,14 @@ impl<S: Store> Cursor<S> {
             self.ledger.note_complete_page(kind);
             return Ok(None);
         };
-        if self.ledger.try_skip(messages) {
+        if self.ledger.try_skip(first, messages) {
             return Ok(None);
         }
         if first_gap != END && page.first().is_some_and(|row| row.sequence < first_gap) {
-            self.ledger.note_missing(0, last);
-            self.ledger.note_gap_to_read_again(kind);
+            self.ledger.note_partial_page(kind);
             return Ok(Some(first_gap));
         }
-        self.ledger.note_missing(messages, last);
+        self.ledger.note_lacking(messages, first, last);
         Err(Error::Missing { first, last, messages })
     }
 
@@ -98,7 +100,12 @@ impl<S: Store> Cursor<S> {
 
     /// Holds or drops a page of which the queue can use nothing. Returns `error` if that fails the read.
     #[cold]
-    pub(super) fn hold_or_drop(&mut self, read: Read, page: &[Message], error: Error) -> Result<()> {
+    pub(super) fn hold_or_drop(&mut self, mut read: Read, page: &[Message], error: Error) -> Result<()> {
+        if self.ledger.is_stopped() {
+            self.discard_others(page, &[]);
+            read.postponed_failure = Some(error);
+            return self.fail_when_due(read);
+        }
         let is_second_attempt = self.ledger.has_gap_to_read_again();
         // An empty page is often a busy database's answer, and dropping it wastes no rows.
         let max_reviews = if page.is_empty() && !is_second_attempt { 1 } else { MAX_REVIEWS };
@@ -109,9 +116,27 @@ impl<S: Store> Cursor<S> {
         }
         self.discard_others(page, &[]);
         self.ledger.note_gap_to_read_again(read.kind());
-        if !is_second_attempt {
-            return Ok(self.note_outcome(Outcome::Loaded { messages: 0 }, ReadCause::ReadFailure));
+        if is_second_attempt { self.stop(error) } else { Ok(self.end_read_without_rows()) }
+    }
+
+    /// Continues a retry whose page was dropped. If the broker's removals have explained the gap, it ends at once.
+    #[cold]
+    pub(super) fn fail_when_due(&mut self, read: Read) -> Result<()> {
+        match read.postponed_failure.filter(|_| self.ledger.is_page_lacking()) {
+            None => Ok(self.end_read_without_rows()),
+            Some(_) if self.reader.may_hold && read.reviews < MAX_REVIEWS => {
+                Ok(self.reader.hold(read, Vec::new_in(self.heap.clone())))
+            }
+            Some(error) => self.stop(error),
         }
+    }
+
+    fn end_read_without_rows(&mut self) {
+        self.note_outcome(Outcome::Loaded { messages: 0 }, ReadCause::ReadFailure);
+    }
+
+    fn stop(&mut self, error: Error) -> Result<()> {
+        self.ledger.note_stop();
         // The retry must not shrink as it does after other failures, because a shorter page could pass the same gap
         // without proof.
         self.note_outcome(Outcome::Failed { asked_messages: usize::MAX }, ReadCause::ReadFailure);
@@ -132,7 +157,7 @@ impl<S: Store> Cursor<S> {
     /// Whether the queue holds a page that the broker's calls may have made complete.
     #[inline]
     pub(crate) fn is_review_due(&self) -> bool {
-        self.holds_page() && !self.ledger.has_missing()
+        self.holds_page() && !self.ledger.is_page_lacking()
     }
 
     /// Checks a held page again, and then caches it, holds it further or drops it.
@@ -153,10 +178,13 @@ impl<S: Store> Cursor<S> {
         }
     }
 
+    /// The skip applies only to a new read, because the operator may have restored some of the rows.
     pub(crate) fn skip_missing(&mut self) {
         self.call(Notify::IfReady, |cursor| {
-            cursor.ledger.give_up_missing();
-            cursor.reader.forget_missing();
+            if cursor.ledger.is_stopped() {
+                cursor.ledger.give_up_missing();
+                cursor.reader.invalidate();
+            }
         });
     }
 }

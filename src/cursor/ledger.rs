@@ -57,9 +57,12 @@ pub(super) struct Ledger {
     in_batch: u32,
     after_batch: u32,
     /// How many messages the last page lacked, minus the removals since.
-    missing: u32,
+    lacking: u32,
     /// The highest sequence number that those messages can have.
-    last_missing: u64,
+    last_lacking: u64,
+    /// The number of messages at which the queue has stopped, or 0. It is the lowest that a failed read has reported,
+    /// so that an empty page from a busy store cannot raise it to the whole backlog.
+    missing: u32,
     /// The kind of the read that has stopped at a gap, until a page gets past that gap.
     gap_to_read_again: Option<ReadKind>,
     /// The part of the group's gauge that this queue contributes.
@@ -68,8 +71,8 @@ pub(super) struct Ledger {
     given_up: u32,
     /// Whether a page has lacked such messages, and the counts still include them.
     has_skipped: bool,
-    /// Whether an uncommitted write may belong to a message that the broker has removed.
-    has_removed_write: bool,
+    /// Whether the broker may have removed an uncommitted message that `Withdrawn` does not remember.
+    has_forgotten_removal: bool,
 }
 
 /// The sequence numbers under which the store can still have messages.
@@ -103,12 +106,13 @@ impl Ledger {
             in_batch: 0,
             after_batch: 0,
             missing: 0,
-            last_missing: 0,
+            lacking: 0,
+            last_lacking: 0,
             gap_to_read_again: None,
             published: 0,
             given_up: 0,
             has_skipped: false,
-            has_removed_write: false,
+            has_forgotten_removal: false,
         }
     }
 
@@ -127,8 +131,13 @@ impl Ledger {
         self.published.into()
     }
 
-    pub fn has_missing(&self) -> bool {
+    pub fn is_stopped(&self) -> bool {
         self.missing > 0
+    }
+
+    /// Whether the last page lacked messages that no removal has explained since.
+    pub fn is_page_lacking(&self) -> bool {
+        self.lacking > 0
     }
 
     /// Returns how much the number of missing messages has changed since the last call.
@@ -185,21 +194,21 @@ impl Ledger {
     /// Records that a message's row may be gone, which could explain a missing one. The next check corrects the number.
     #[inline]
     pub fn note_possible_explanation(&mut self, sequence: u64) {
-        if sequence <= self.last_missing {
-            self.missing = self.missing.saturating_sub(1);
+        if sequence <= self.last_lacking {
+            (self.lacking, self.missing) = (self.lacking.saturating_sub(1), self.missing.saturating_sub(1));
         }
     }
 
-    pub fn note_removed_write(&mut self) {
-        self.has_removed_write = true;
+    pub fn set_has_forgotten_removal(&mut self, has_forgotten_removal: bool) {
+        self.has_forgotten_removal = has_forgotten_removal;
     }
 
-    /// Resets the counts after a purge, which has left this many uncommitted writes in the backlog. If some may be of
-    /// removed messages, none is expected, because a failed allocation can have lost the record of which.
+    /// Resets the counts after a purge, which has left this many uncommitted writes in the backlog. None of them is
+    /// expected if the queue no longer knows which ones the broker has removed.
     pub fn note_purged(&mut self, writes: u64, backlog: &Backlog) {
         self.extend_batch(backlog);
         self.first_gap = END;
-        self.in_batch = if self.has_removed_write { 0 } else { writes as u32 };
+        self.in_batch = if self.has_forgotten_removal { 0 } else { writes as u32 };
         self.note_complete_page(ReadKind::Backlog);
     }
 
@@ -255,9 +264,22 @@ impl Ledger {
 
 /// Methods that track the messages at which the queue has stopped.
 impl Ledger {
-    /// Records that a page lacks this many messages, up to the sequence number `last`.
-    pub fn note_missing(&mut self, messages: u64, last: u64) {
-        (self.missing, self.last_missing) = (messages.try_into().unwrap_or(u32::MAX), last);
+    /// Records that a page lacks this many messages from `first` to `last`. A skip does not carry over to a later range.
+    pub fn note_lacking(&mut self, messages: u64, first: u64, last: u64) {
+        if first > self.last_lacking {
+            self.given_up = 0;
+        }
+        (self.lacking, self.last_lacking) = (messages.try_into().unwrap_or(u32::MAX), last);
+    }
+
+    /// Records that the queue uses the rows before a page's first gap, which is progress.
+    pub fn note_partial_page(&mut self, kind: ReadKind) {
+        (self.lacking, self.missing, self.gap_to_read_again) = (0, 0, Some(kind));
+    }
+
+    /// Records that the last page has failed its read.
+    pub fn note_stop(&mut self) {
+        self.missing = if self.is_stopped() { self.missing.min(self.lacking) } else { self.lacking };
     }
 
     pub fn note_gap_to_read_again(&mut self, kind: ReadKind) {
@@ -272,23 +294,26 @@ impl Ledger {
     #[inline]
     pub fn note_complete_page(&mut self, kind: ReadKind) {
         if kind == ReadKind::Backlog || self.gap_to_read_again != Some(ReadKind::Backlog) {
-            (self.missing, self.given_up, self.gap_to_read_again) = (0, 0, None);
+            (self.lacking, self.missing, self.given_up, self.gap_to_read_again) = (0, 0, 0, None);
         }
     }
 
-    /// Lets the next pages lack as many messages as are missing now. Giving up a number instead of a range keeps a
-    /// second fault in the same range from losing more messages than the broker was told about.
+    /// Lets the next pages lack as many messages as the queue has stopped at. Giving up a number as well as a range
+    /// keeps a second fault in that range from losing more messages than the broker was told about.
     pub fn give_up_missing(&mut self) {
-        self.given_up = self.given_up.max(take(&mut self.missing));
+        (self.lacking, self.given_up) = (0, take(&mut self.missing));
     }
 
-    /// Accepts a page that lacks this many messages if the broker has given them up, and returns whether it has.
-    pub fn try_skip(&mut self, messages: u64) -> bool {
-        let Some(left) = self.given_up.checked_sub(messages.try_into().unwrap_or(u32::MAX)) else {
-            return false;
-        };
-        (self.missing, self.given_up, self.gap_to_read_again, self.has_skipped) = (0, left, None, true);
-        true
+    /// Accepts a page that lacks this many messages, from the sequence number `first` on, if the broker has given them
+    /// up. Returns whether it has.
+    pub fn try_skip(&mut self, first: u64, messages: u64) -> bool {
+        let messages = messages.try_into().unwrap_or(u32::MAX);
+        let is_given_up = messages <= self.given_up && first <= self.last_lacking;
+        if is_given_up {
+            self.given_up -= messages;
+            (self.lacking, self.missing, self.gap_to_read_again, self.has_skipped) = (0, 0, None, true);
+        }
+        is_given_up
     }
 }
 

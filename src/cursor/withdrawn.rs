@@ -57,21 +57,25 @@ impl Withdrawn {
     }
 
     /// Records a removed, committed message. Beyond [`KEPT_FOR_REMOVALS`], it is only merged into an adjacent span.
+    /// Returns whether the first span was forgotten.
     #[inline]
-    pub fn note_removed(&mut self, sequence: u64, heap: &Heap) {
+    pub fn note_removed(&mut self, sequence: u64, heap: &Heap) -> bool {
         if self.0.count < KEPT_FOR_REMOVALS {
-            return self.add(Span { after: sequence - 1, last: sequence }, heap);
+            self.add(Span { after: sequence - 1, last: sequence }, heap);
+            return false;
         }
         if self.contains(sequence) {
-            return; // A message inside a span separates no spans, so its removal changes nothing.
+            return false; // A message inside a span separates no spans, so its removal changes nothing.
         }
-        let Some(spans) = self.0.get_mut() else { return };
+        let Some(spans) = self.0.get_mut() else { return false };
         let before = spans.count;
         let follows_a_span = spans.get((0, 0)).is_some_and(|first| first.last < sequence);
         spans.try_merge(Span { after: sequence - 1, last: sequence });
-        if follows_a_span && spans.count == before && before > KEPT {
+        let forgets_first = follows_a_span && spans.count == before && before > KEPT;
+        if forgets_first {
             spans.remove((0, 0));
         }
+        forgets_first
     }
 
     #[inline]

@@ -164,6 +164,18 @@ fn a_notification_still_waits_for_memory_that_paging_does_not_hold() {
 }
 
 #[test]
+fn a_notification_still_waits_for_unsent_bodies() {
+    let broker = tracker(LIMIT, None);
+    let mut host = Host::new(&broker);
+    let queue = add_hung(&mut host, QueueOptions::default(), 1);
+    host.push(queue, 3000);
+    host.hold(queue, 3000);
+    let producer = Producer::pauses_until_below(&broker, 10);
+    host.tick(1000);
+    assert_eq!(producer.result(), None);
+}
+
+#[test]
 fn a_notification_adds_up_the_paging_memory_of_all_groups_and_queues() {
     let broker = tracker(LIMIT, None);
     let mut hosts = [(); 2].map(|()| Host::new(&broker));

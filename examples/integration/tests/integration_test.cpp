@@ -265,14 +265,16 @@ TEST_CASE("a_lost_row_stops_only_its_queue_until_the_operator_skips_it") {
     Queue& broken = rig.add("broken");
     store.tables["broken"].rows.erase(2);
     rig.paging.on_subscribe(1, broken, 3);
-    rig.acknowledge(1, rig.receive(1, 1));
+    rig.receive(1, 1);
+    store.tables["broken"].rows.erase(1); // it is in flight, so its bytes must be released only once
+    rig.acknowledge(1, {1});
     while (rig.errors == 0) rig.step();
     CHECK_EQUAL(rig.last_error.find("broken: QC_ERR_STORE: the store's reads have left out 1"), 0);
     CHECK(rig.sockets.clients[1].unsent.empty());
 
     rig.paging.on_subscribe(2, rig.add("healthy"), 3);
     rig.acknowledge(2, rig.receive(2, 3));
-    rig.paging.skip_missing(broken, message_bytes);
+    rig.paging.skip_missing(broken, 2 * message_bytes);
     CHECK_EQUAL(rig.receive(1, 1).front(), 3);
     rig.acknowledge(1, {3});
     rig.check_counters();

@@ -179,10 +179,9 @@ TEST_CASE("a_brief_gap_creates_no_series_and_healthy_groups_are_not_asked_for_ea
     qc_message message;
     group.tick();
     CHECK_EQUAL(group.pull(queue, &message, 1), 0);
-    CHECK_EQUAL(group.missing_messages(), 3);
     simulated_ms += 5'000;
     watch.tick(group);
-    CHECK_EQUAL(group.questions, 1);
+    CHECK_EQUAL(group.questions, 0);
     CHECK_EQUAL(watch.stopped_queues().size(), 0);
 }
 

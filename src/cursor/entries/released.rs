@@ -18,6 +18,7 @@ impl Entries {
     pub fn mark_released(&mut self, sequence: u64, marks_sent: bool) -> Option<(&mut Message, bool)> {
         let (at, place) = self.find(sequence, InFlight)?;
         self.has_released = true;
+        self.stop_keeping(at, place);
         let chunk = &mut self.chunks[at];
         let was_released = chunk.is_released(place);
         chunk.pinned |= 1 << place;
@@ -66,8 +67,10 @@ impl Entries {
         if !self.chunks[at].is_released(place) {
             return Some((self.move_item(at, place, InFlight, Cached), Cached));
         }
+        // The message must still count as released while it loses its `sent` bit.
+        self.move_item(at, place, InFlight, Evicted);
         self.chunks[at].pinned ^= 1 << place;
-        Some((self.move_item(at, place, InFlight, Evicted), Evicted))
+        Some((&mut self.chunks[at].items[place], Evicted))
     }
 }
 

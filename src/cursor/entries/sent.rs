@@ -7,6 +7,7 @@
 //! 1. Only messages in flight are marked as sent, so the mark never carries over to a redelivery. The mark remains when
 //!    the body is released, so that calls treat a sent message the same before and after the release.
 //! 2. The index has the `KEPT` bit for exactly those chunks in which a sent message still has its body.
+//! 3. `kept_bytes` is the size of those messages.
 
 use super::State::InFlight;
 use super::chunk_index::KEPT;
@@ -18,6 +19,9 @@ impl Entries {
     pub fn mark_sent(&mut self, sequence: u64) -> Option<()> {
         let (at, place) = self.find(sequence, InFlight)?;
         let chunk = &mut self.chunks[at];
+        if (chunk.sent | chunk.pinned) & 1 << place == 0 {
+            self.kept_bytes += u64::from(chunk.items[place].size_bytes);
+        }
         chunk.sent |= 1 << place;
         if chunk.kept() == 1 << place {
             self.index.set(at, KEPT, true);
@@ -36,10 +40,24 @@ impl Entries {
         Some(chunk.items[chunk.kept().trailing_zeros() as usize].sequence)
     }
 
+    pub fn kept_bytes(&self) -> u64 {
+        self.kept_bytes
+    }
+
+    /// Call it before a message has its body released, or loses its `sent` bit.
+    #[inline(always)]
+    pub(super) fn stop_keeping(&mut self, at: usize, place: usize) {
+        let chunk = &self.chunks[at];
+        if chunk.kept() & 1 << place != 0 {
+            self.kept_bytes -= u64::from(chunk.items[place].size_bytes);
+        }
+    }
+
     /// Clears a message's `sent` bit. Call it whenever a message stops being in flight.
     #[inline(always)]
     pub(super) fn clear_sent(&mut self, at: usize, place: usize) {
         if self.chunks[at].is_sent(place) {
+            self.stop_keeping(at, place);
             self.chunks[at].sent ^= 1 << place;
             self.unindex_if_none_kept(at);
         }

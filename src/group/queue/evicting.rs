@@ -81,10 +81,9 @@ impl<S: Store> Queue<S> {
         self.cursor.evict_beyond(floor, excess)
     }
 
-    /// The bytes of its cache, its read and its kept bodies. If it keeps any body, all messages in flight count.
+    /// The bytes of its cache, its read and its kept bodies.
     pub fn paging_bytes(&self) -> u64 {
-        let kept = if self.cursor.first_kept().is_some() { self.cursor.in_flight_bytes() } else { 0 };
-        self.cursor.evictable_bytes() + self.cursor.reserved().bytes() + kept
+        self.cursor.evictable_bytes() + self.cursor.reserved().bytes() + self.cursor.kept_bytes()
     }
 
     /// The part of `paging_bytes` that counts against the parents' limits.

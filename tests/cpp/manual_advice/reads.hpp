@@ -72,7 +72,11 @@ inline void a_late_page_causes_no_silent_loss(Advice advice) {
     CHECK_EQUAL(pull(), rows);
     std::uint64_t missing = 0;
     CHECK_EQUAL(qc_group_get_missing_messages(group, &missing), QC_OK);
-    CHECK_EQUAL(missing, 1 - rows);
+    CHECK_EQUAL(missing, 0);
+    if (rows == 0) { // the queue reads the gap again
+        CHECK_EQUAL(qc_group_fetched(group, queue, 0, &row, 1), QC_OK);
+        CHECK_EQUAL(pull(), 1);
+    }
     qc_group_destroy(group);
 }
 
