@@ -43,6 +43,10 @@ struct FaultyStore : MemoryStore {
         MemoryStore::select(worker, queue, page);
     }
     void cancel_select(std::size_t /*worker*/) override { is_hung = false; }
+    void lose(const std::string& queue, Sequence sequence) {
+        const std::lock_guard lock(mutex);
+        tables[queue].rows.erase(sequence);
+    }
 
     bool has_faults = false;
     int inserts = 0;
@@ -263,10 +267,10 @@ TEST_CASE("a_lost_row_stops_only_its_queue_until_the_operator_skips_it") {
     for (const char* name : {"broken", "healthy"}) Rig(store, Limits{}).add_filled(name, 3);
     Rig rig(store, Limits{});
     Queue& broken = rig.add("broken");
-    store.tables["broken"].rows.erase(2);
+    store.lose("broken", 2);
     rig.paging.on_subscribe(1, broken, 3);
     rig.receive(1, 1);
-    store.tables["broken"].rows.erase(1); // it is in flight, so its bytes must be released only once
+    store.lose("broken", 1); // it is in flight, so its bytes must be released only once
     rig.acknowledge(1, {1});
     while (rig.errors == 0) rig.step();
     CHECK_EQUAL(rig.last_error.find("broken: QC_ERR_STORE: the store's reads have left out 1"), 0);
