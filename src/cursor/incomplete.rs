@@ -67,7 +67,7 @@ impl<S: Store> Cursor<S> {
             self.ledger.note_partial_page(kind);
             return Ok(Some(first_gap));
         }
-        self.ledger.note_lacking(messages, first, last);
+        self.ledger.note_lacking(page, messages, first, last);
         Err(Error::Missing { first, last, messages })
     }
 

@@ -60,8 +60,9 @@ pub(super) struct Ledger {
     lacking: u32,
     /// The highest sequence number that those messages can have.
     last_lacking: u64,
-    /// The number of messages at which the queue has stopped, or 0. It is the lowest that a failed read has reported,
-    /// so that an empty page from a busy store cannot raise it to the whole backlog.
+    was_page_empty: bool,
+    /// The number of messages at which the queue has stopped, or 0. It never exceeds `lacking`. During a stop, an empty
+    /// page cannot raise it, because a busy store would otherwise turn it into the whole backlog.
     missing: u32,
     /// The kind of the read that has stopped at a gap, until a page gets past that gap.
     gap_to_read_again: Option<ReadKind>,
@@ -108,6 +109,7 @@ impl Ledger {
             missing: 0,
             lacking: 0,
             last_lacking: 0,
+            was_page_empty: false,
             gap_to_read_again: None,
             published: 0,
             given_up: 0,
@@ -195,8 +197,13 @@ impl Ledger {
     #[inline]
     pub fn note_possible_explanation(&mut self, sequence: u64) {
         if sequence <= self.last_lacking {
-            (self.lacking, self.missing) = (self.lacking.saturating_sub(1), self.missing.saturating_sub(1));
+            self.set_lacking(self.lacking.saturating_sub(1));
         }
+    }
+
+    #[inline]
+    fn set_lacking(&mut self, messages: u32) {
+        (self.lacking, self.missing) = (messages, self.missing.min(messages));
     }
 
     pub fn set_has_forgotten_removal(&mut self, has_forgotten_removal: bool) {
@@ -264,12 +271,14 @@ impl Ledger {
 
 /// Methods that track the messages at which the queue has stopped.
 impl Ledger {
-    /// Records that a page lacks this many messages from `first` to `last`. A skip does not carry over to a later range.
-    pub fn note_lacking(&mut self, messages: u64, first: u64, last: u64) {
+    /// Records that `page` lacks this many messages from `first` to `last`. A skip does not carry over to a later range.
+    pub fn note_lacking(&mut self, page: &[Message], messages: u64, first: u64, last: u64) {
         if first > self.last_lacking {
             self.given_up = 0;
         }
-        (self.lacking, self.last_lacking) = (messages.try_into().unwrap_or(u32::MAX), last);
+        self.set_lacking(messages.try_into().unwrap_or(u32::MAX));
+        self.last_lacking = last;
+        self.was_page_empty = page.is_empty();
     }
 
     /// Records that the queue uses the rows before a page's first gap, which is progress.
@@ -279,7 +288,9 @@ impl Ledger {
 
     /// Records that the last page has failed its read.
     pub fn note_stop(&mut self) {
-        self.missing = if self.is_stopped() { self.missing.min(self.lacking) } else { self.lacking };
+        if !self.was_page_empty || !self.is_stopped() {
+            self.missing = self.lacking;
+        }
     }
 
     pub fn note_gap_to_read_again(&mut self, kind: ReadKind) {
