@@ -74,6 +74,18 @@ fn the_reads_of_a_small_broker_share_a_quarter_of_its_limit() {
 }
 
 #[test]
+fn a_large_prefetch_does_not_enlarge_a_reads_share() {
+    let broker = filled(LIMIT, 70);
+    let (mut host, others) = (Host::new(&broker), [(); 3].map(|()| Host::new(&broker)));
+    let budget = LIMIT / 4 / (others.len() as u64 + 1);
+    start_reads(&mut host, 3);
+    let queue = host.add_backlog(8 * KIB);
+    (0..10).for_each(|_| host.consume(queue, 100));
+    let page_bytes = host.last_page(queue) as u64 * 8 * KIB;
+    assert_eq!(page_bytes, budget / 4, "four reads share the group's budget");
+}
+
+#[test]
 fn a_limit_of_0_turns_the_default_off() {
     let mut host = Host::new(&filled(64 * MIB, 70));
     host.group.set_max_reads(0).unwrap();
