@@ -58,8 +58,10 @@ pub(super) struct Ledger {
     after_batch: u32,
     /// How many messages the last page lacked, minus the removals since.
     lacking: u32,
-    /// The highest sequence number that those messages can have.
+    // The lowest and the highest sequence number that those messages can have.
+    first_lacking: u64,
     last_lacking: u64,
+    /// Whether that page had no rows at all.
     was_page_empty: bool,
     /// The number of messages at which the queue has stopped, or 0. It never exceeds `lacking`. During a stop, an empty
     /// page cannot raise it, because a busy store would otherwise turn it into the whole backlog.
@@ -108,6 +110,7 @@ impl Ledger {
             after_batch: 0,
             missing: 0,
             lacking: 0,
+            first_lacking: 0,
             last_lacking: 0,
             was_page_empty: false,
             gap_to_read_again: None,
@@ -196,7 +199,7 @@ impl Ledger {
     /// Records that a message's row may be gone, which could explain a missing one. The next check corrects the number.
     #[inline]
     pub fn note_possible_explanation(&mut self, sequence: u64) {
-        if sequence <= self.last_lacking {
+        if (self.first_lacking..=self.last_lacking).contains(&sequence) {
             self.set_lacking(self.lacking.saturating_sub(1));
         }
     }
@@ -271,13 +274,14 @@ impl Ledger {
 
 /// Methods that track the messages at which the queue has stopped.
 impl Ledger {
-    /// Records that `page` lacks this many messages from `first` to `last`. A skip does not carry over to a later range.
+    /// Records that `page` lacks this many messages from `first` to `last`. A skip does not carry over to a later
+    /// range.
     pub fn note_lacking(&mut self, page: &[Message], messages: u64, first: u64, last: u64) {
         if first > self.last_lacking {
             self.given_up = 0;
         }
         self.set_lacking(messages.try_into().unwrap_or(u32::MAX));
-        self.last_lacking = last;
+        (self.first_lacking, self.last_lacking) = (first, last);
         self.was_page_empty = page.is_empty();
     }
 

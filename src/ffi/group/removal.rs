@@ -79,9 +79,9 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
 /// operator's command. A store that expires rows by itself needs the option qc_queue_options.store_expires_rows.
 ///
 /// The call covers only as many messages as qc_group_get_queue_missing_messages() reports now, and does nothing if that
-/// is 0. The queue reads the gap once more, so it still delivers the rows that you have restored, unless it has already
-/// passed them among sequence numbers with gaps. If a later page lacks others, it stops again. It does not delete rows,
-/// so a restart recovers any that still exist.
+/// is 0. The queue reads the gap once more, so it still delivers the rows that you have restored, but if your sequence
+/// numbers have gaps, it may already have passed them. If a later page lacks others, it stops again. The call does not
+/// delete rows, so a restart recovers any that still exist.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
 /// for that rule and the common errors.
