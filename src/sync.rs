@@ -188,6 +188,17 @@ mod real {
                     self.loads.fetch_add(1, Ordering::Relaxed);
                     self.atomic.load(order)
                 }
+
+                /// Loom has this only under its deprecated name.
+                #[allow(dead_code, reason = "only some types are updated this way")]
+                pub(crate) fn try_update(
+                    &self,
+                    set: Ordering,
+                    fetch: Ordering,
+                    update: impl FnMut($value) -> Option<$value>,
+                ) -> Result<$value, $value> {
+                    self.atomic.fetch_update(set, fetch, update)
+                }
             }
         )* };
     }

@@ -99,7 +99,7 @@ impl History {
     fn set_time(&mut self, now: i64) {
         // The keys of a chunk leave in order. New ones must not wait behind one from the far future.
         if now < self.latest {
-            crate::cold_path();
+            std::hint::cold_path();
             if self.window > 0 && now < self.deadline(self.latest) {
                 self.log.seal_tail();
             }

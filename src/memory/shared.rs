@@ -80,7 +80,7 @@ impl<T> Shared<T> {
     pub(crate) fn drop_unless_last(self) -> Option<Shared<T>> {
         tsan::release(self.references());
         let one_less = |references| (references % KEEPER > 1).then(|| references - 1);
-        if self.references().fetch_update(AcqRel, Relaxed, one_less).is_err() {
+        if self.references().try_update(AcqRel, Relaxed, one_less).is_err() {
             return Some(self);
         }
         std::mem::forget(self);

@@ -111,7 +111,7 @@ impl Usage {
             if let Some(unit) = level.counter.unit_for(change) {
                 // This branch is not rare. It is marked cold only so that the compiler lays out the code for exact mode
                 // without jumps.
-                crate::cold_path();
+                std::hint::cold_path();
                 let Some(processor) = sync::known_processor() else { return level.add_with_calls(change) };
                 if let Some(slow_path) = level.counter.add_sharded(change, unit, processor) {
                     return level.finish_adding(change, slow_path);

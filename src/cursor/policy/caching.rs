@@ -133,7 +133,7 @@ pub(super) fn threshold_by_lag(parent: Parent, queue: &Demand, keeping_up: u32, 
     if hundredfold_size <= parent.limit {
         return threshold;
     }
-    crate::cold_path();
+    std::hint::cold_path();
     u64::from(threshold).saturating_sub(hundredfold_size / parent.limit) as u32
 }
 

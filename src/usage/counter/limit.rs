@@ -72,7 +72,7 @@ impl Counter {
         may_take_set_aside: bool,
     ) -> Attempt {
         let add = |total| self.fits(total, need, may_take_set_aside).then(|| total + bytes);
-        let Ok(before) = self.total.fetch_update(AcqRel, Relaxed, add) else { return Attempt::Refused };
+        let Ok(before) = self.total.try_update(AcqRel, Relaxed, add) else { return Attempt::Refused };
         let total = before + bytes;
         tsan::acquire(self);
         let wakeups = self.after_change(total, bytes);
@@ -88,7 +88,7 @@ impl Counter {
     pub(in crate::usage) fn admit(&self, bytes: i64) -> Attempt {
         let limit = self.limit();
         let add = |end| {
-            self.total.fetch_update(AcqRel, Relaxed, |total| (total < end).then(|| total + bytes)).is_ok()
+            self.total.try_update(AcqRel, Relaxed, |total| (total < end).then(|| total + bytes)).is_ok()
         };
         // If the bytes would take `total` to the limit or beyond, drain the shards first, for two reasons. Precharge
         // can make the tracker look full. And once this call has crossed the limit, no other thread may reserve from a

@@ -228,7 +228,7 @@ impl Counter {
         if self.is_clearly_below_limit() {
             return false;
         }
-        crate::cold_path();
+        std::hint::cold_path();
         self.exact().is_some_and(|usage| usage >= self.limit())
     }
 
@@ -241,7 +241,7 @@ impl Counter {
         if self.unit.load(Relaxed) != 0 {
             // This branch is not rare. It is marked cold only so that the compiler lays out the code for exact mode
             // without jumps.
-            crate::cold_path();
+            std::hint::cold_path();
             return true;
         }
         self.total.load(Acquire) < self.limit()

@@ -25,7 +25,7 @@ impl Counter {
         let (precharge, high) = (self.unit.load(Relaxed) * units, self.high.load(Relaxed));
         let add = |total: i64| (total.saturating_add(precharge) < high).then(|| total + precharge);
         // `total` counts the precharge before the shard receives it, so no other thread can reserve uncounted bytes.
-        if self.total.fetch_update(AcqRel, Relaxed, add).is_ok() {
+        if self.total.try_update(AcqRel, Relaxed, add).is_ok() {
             self.total.fetch_sub(shard.swap(precharge, AcqRel), AcqRel);
         } else {
             // The usage is now too close to the upper bound for shards of this size, so make a rebalance due.

@@ -97,9 +97,7 @@ impl Outbox {
 
     /// Moves replies to the output, in order. Returns whether any are still waiting for a commit.
     pub fn release_replies(&mut self, durable: Position) -> bool {
-        while self.held_replies.front().is_some_and(|reply| durable.has_reached(reply.after))
-            && let Some(reply) = self.held_replies.pop_front()
-        {
+        while let Some(reply) = self.held_replies.pop_front_if(|reply| durable.has_reached(reply.after)) {
             let output = self.output();
             output.bytes.extend_from_slice(&reply.frame);
             output.reply_bytes += reply.memory_size();
