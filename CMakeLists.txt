@@ -1,5 +1,5 @@
 # For add_subdirectory and FetchContent: builds the library with cargo, and defines what cmake/queuecoreConfig.cmake defines.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 file(STRINGS Cargo.toml version REGEX "^version = " LIMIT_COUNT 1)
 string(REGEX MATCH "[0-9.]+" version "${version}")
 project(queuecore VERSION ${version} LANGUAGES NONE)

@@ -1,11 +1,11 @@
 # The demo: cmake -S cpp-example -B build -Dqueuecore_DIR=<checkout>/cmake
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(queuecore-demo CXX)
 
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
 endif()
-set(CMAKE_CXX_STANDARD 17)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 
 find_package(queuecore REQUIRED)
@@ -23,6 +23,4 @@ set_source_files_properties(${others} PROPERTIES COMPILE_OPTIONS -O0)
 
 add_executable(queuecore-demo ${others} ${measured})
 target_compile_options(queuecore-demo PRIVATE -Wall -Wextra)
-# SQLite's variables work in every CMake version, whereas its imported target has been renamed.
-target_include_directories(queuecore-demo SYSTEM PRIVATE ${SQLite3_INCLUDE_DIRS})
-target_link_libraries(queuecore-demo PRIVATE queuecore::queuecore ${SQLite3_LIBRARIES} CLI11::CLI11 nlohmann_json::nlohmann_json)
+target_link_libraries(queuecore-demo PRIVATE queuecore::queuecore SQLite3::SQLite3 CLI11::CLI11 nlohmann_json::nlohmann_json)

@@ -28,7 +28,7 @@ test-crashes-sample: ## Test both reference brokers' stores with 25 simulated po
 test-crashes: build ## Simulate 1,000 power losses per reference broker (SEEDS), and kill the C++ one 100 times (KILLS)
 	@SEEDS=$${SEEDS:-1000} TEST_TIMEOUT=$${TEST_TIMEOUT:-7200} $(MAKE) test-crashes-sample
 	@scripts/install-deps.sh doctest
-	@g++ -std=c++17 -O2 -Iinclude examples/broker/tests/crash_test.cpp tests/harness/doctest_main.cpp -L$(target)/release -lqueuecore -lsqlite3 -pthread -o $(target)/crash-test
+	@g++ -std=c++23 -O2 -Iinclude examples/broker/tests/crash_test.cpp tests/harness/doctest_main.cpp -L$(target)/release -lqueuecore -lsqlite3 -pthread -o $(target)/crash-test
 	@KILLS=$${KILLS:-100} LD_LIBRARY_PATH=$(target)/release $(with_timeout) $(target)/crash-test
 
 bench-fan-out: build bench-deps ## Compare topic logs with a queue per subscriber and two hand-written caches (3 minutes)

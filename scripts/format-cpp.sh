@@ -10,7 +10,6 @@ case $* in
 esac
 
 scripts/install-deps.sh format
-formatter=$(command -v clang-format-19 || command -v clang-format)
 # Use `find` instead of `git ls-files`, so that the script also works in an unpacked source archive.
 find benches bindings cpp-example examples include tests \( -name CMakeFiles -o -name target \) -prune -o \
-    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec "$formatter" "${mode[@]}" {} +
+    -type f \( -name '*.[ch]' -o -name '*.[ch]pp' \) -exec clang-format-22 "${mode[@]}" {} +

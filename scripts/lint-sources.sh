@@ -12,7 +12,6 @@ source scripts/common.sh
 scratch=$target/lint
 baseline=9f67689
 last_before_moves=37299e3 # files that moved before this commit lost their exemption, and are still checked
-formatter=$(command -v clang-format-19 || echo clang-format)
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
 # files_since COMMIT FILTER: prints the sources that match this --diff-filter of git, and the untracked ones.
@@ -33,7 +32,7 @@ without_unchanged() {
         if git cat-file -e "$old" 2>/dev/null; then
             ! is_same_code <(git show "$old") "$file" || continue
             [[ $file == *.java ]] || grep --quiet NOLINT "$file" ||
-                ! is_same_code <(git show "$old" | "$formatter" --assume-filename="$file") "$file" || continue
+                ! is_same_code <(git show "$old" | clang-format-22 --assume-filename="$file") "$file" || continue
         fi
         echo "$file"
     done
@@ -41,11 +40,11 @@ without_unchanged() {
 
 # tidy HEADERS FILE: also reports faults in the included headers that match the regular expression.
 tidy() {
-    local headers=$1 file=$2 flags=(-x c++ -std=c++17) output
-    [[ $file != *.c ]] || flags=(-std=c99)
+    local headers=$1 file=$2 flags=(-x c++ -std=c++23) output
+    [[ $file != *.c ]] || flags=(-std=c23)
     # A header that C programs include is checked as C.
     if [[ $file == *.h ]] && git grep --quiet --untracked "include.*[\"/<]${file##*/}" -- '*.c'; then
-        flags=(-x c -std=gnu99)
+        flags=(-x c -std=gnu23)
     fi
     if [[ $file == *.h || $file == *.hpp ]]; then
         flags+=(-Wno-unused-function -Wno-unused-variable -Wno-pragma-once-outside-header)
@@ -55,7 +54,7 @@ tidy() {
         flags+=(-include "${file##*/}")
     fi
     # By default, the analyzer spends seconds on each function that uses the C++ library.
-    output=$(clang-tidy --quiet --header-filter="$headers" "$file" -- -Wall -Wextra "${flags[@]}" \
+    output=$(clang-tidy-22 --quiet --header-filter="$headers" "$file" -- -Wall -Wextra "${flags[@]}" \
         -Xclang -analyzer-config -Xclang max-nodes=10000 -Iinclude -Ibindings/blazingmq{,/backlog} -Ibindings/blazingmq/tests/{bde,bmq} 2>&1) ||
         { echo "$output" && return 1; }
 }

@@ -26,10 +26,12 @@ else
     echo "SKIPPED: the workflows, since actionlint is not installed"
 fi
 echo "Python"
-# Several directories have a run.py or a judge.py, so mypy checks each by itself. notices.py is older than this check.
+python3 -m venv "$target/lint/venv"
+"$target/lint/venv/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0
+# Several directories have a run.py or a judge.py, so mypy checks each by itself.
 for directory in $(sources '*.py' | xargs dirname | sort -u); do
-    sources ":(glob)$directory/*.py" | grep --invert-match '^scripts/notices.py$' |
-        MYPYPATH=scripts:tests/harness:examples/stomp-broker/tests xargs mypy --strict --no-error-summary --cache-dir "$target/lint/mypy"
+    sources ":(glob)$directory/*.py" | MYPYPATH=scripts:tests/harness:examples/stomp-broker/tests \
+        xargs "$target/lint/venv/bin/mypy" --strict --no-error-summary --cache-dir "$target/lint/mypy"
 done
 echo "C header" && scripts/check-header.sh
 echo "C ABI" && scripts/check-abi.sh

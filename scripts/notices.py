@@ -16,7 +16,7 @@ dependencies = {
     for node in metadata["resolve"]["nodes"]
 }
 
-linked = set()
+linked: set[str] = set()
 pending = [package["id"] for package in packages.values() if package["name"] == sys.argv[1]]
 while pending:
     package = pending.pop()

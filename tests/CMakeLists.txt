@@ -1,11 +1,11 @@
 # The C and C++ tests of the shared library: one program per file in c/ and cpp/.
 # The tests of the BlazingMQ headers join this project to share its precompiled headers.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(queuecore-tests C CXX)
 enable_testing()
 
-set(CMAKE_C_STANDARD 99)
-set(CMAKE_CXX_STANDARD 17)
+set(CMAKE_C_STANDARD 23)
+set(CMAKE_CXX_STANDARD 23)
 add_compile_options(-Wall -Wextra -Wshadow -Werror)
 find_package(queuecore REQUIRED)
 

@@ -49,7 +49,7 @@ instrumented test --lib --test usage -- usage:: per_message:: field_cases::
 instrumented build --profile test --lib
 for source in tests/c/read_pool*.c; do
     program=$target/tsan/$(basename "$source" .c)
-    gcc -std=c11 -O1 -g -fsanitize=thread -Iinclude -c "$source" -o "$program.o"
+    gcc -std=c23 -O1 -g -fsanitize=thread -Iinclude -c "$source" -o "$program.o"
     # The library needs Rust's version of the runtime, so link that instead of GCC's.
     gcc "$program.o" "$target/tsan/$host/debug/libqueuecore.a" -Wl,--whole-archive "$runtime" -Wl,--no-whole-archive \
         -pthread -ldl -lm -o "$program"

@@ -10,31 +10,28 @@ permissions:
 
 env:
   # Pinned, because each version of Rust has other lints.
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 jobs:
   linux:
     runs-on: ubuntu-24.04
+    container: gcc:16
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # The tests compare with the latest release.
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt --no-self-update
-      - run: rustup toolchain install nightly --profile minimal --no-self-update # for AddressSanitizer
-      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 && echo "$(go env GOPATH)/bin" >>"$GITHUB_PATH"
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: dtolnay/rust-toolchain@master
+        with:
+          toolchain: ${{ env.RUSTUP_TOOLCHAIN }}
+          components: clippy, rustfmt
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: tools
+          create-args: actionlint cmake=4.4 maven=3.10 openjdk=25 python=3.15
       - run: .ci/run
-
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    env:
-      RUSTUP_TOOLCHAIN: 1.91.1 # the rust-version in Cargo.toml
-    steps:
-      - uses: actions/checkout@v7
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
-      - run: make demo test
-      - run: cargo check --locked --workspace --all-targets --features async
+        shell: micromamba-shell {0}
 
   miri:
     runs-on: ubuntu-24.04

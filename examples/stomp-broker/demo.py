@@ -4,8 +4,6 @@
 It builds a backlog of 25 times the memory limit, kills the broker, and drains the backlog beside hung consumers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import logging

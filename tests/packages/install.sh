@@ -27,7 +27,7 @@ mapfile -t other_functions < <(c_functions | grep --invert-match --line-regexp q
 pass "only qc_read_pool_create can start a thread"
 
 installed=-DCMAKE_PREFIX_PATH=$scratch/root/usr/local
-for compiler in g++ clang++; do
+for compiler in g++ clang++-22; do
     page_lines find_package cmake | new_project "$scratch/$compiler"
     build_and_run "$scratch/$compiler" "$installed" -DCMAKE_CXX_COMPILER=$compiler
 done
@@ -53,7 +53,7 @@ check_older_host() {
     mkdir "$project"
     printf '%s\n' '#include <queuecore.h>' '#ifdef __cplusplus' 'void send() throw(int);' '#endif' \
         'int main(void) { return qc_version() != QC_VERSION; }' >"$project/$2"
-    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' "project(broker $1)" 'set(CMAKE_CXX_STANDARD 11)' "add_executable(broker $2)" \
+    printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' "project(broker $1)" 'set(CMAKE_CXX_STANDARD 11)' "add_executable(broker $2)" \
         "$(page_lines find_package cmake | grep -v 'only for the C++ headers')" >"$project/CMakeLists.txt"
     quietly cmake -S "$project" -B "$project/build" "$installed"
     quietly cmake --build "$project/build"
@@ -62,6 +62,11 @@ check_older_host() {
 check_older_host C broker.c
 check_older_host CXX broker.cpp
 pass "hosts in C and C++11"
+
+# `cargo check` runs build.rs too, and is quicker than a build.
+CARGO_BUILD_BUILD_DIR=$scratch/plain cargo check --locked --quiet --target-dir "$scratch/plain"
+[[ -L $scratch/plain/debug/libqueuecore.so.$(series_of "$version") ]]
+pass "Cargo by itself creates the soname link"
 [[ ${1:-} != --installed-only ]] || exit 0
 
 # With an empty Maven repository, earlier installations cannot satisfy the dependency, and ~/.m2 stays unchanged.
@@ -98,7 +103,7 @@ git -C "$sources" -c user.name=test -c user.email= -c commit.gpgsign=false commi
 # Turn off optimization to speed up the remaining Cargo builds.
 export CARGO_PROFILE_RELEASE_OPT_LEVEL=0
 page_lines FetchContent cmake "$sources" | new_project "$scratch/fetched"
-build_and_run "$scratch/fetched" -DCMAKE_CXX_COMPILER=clang++
+build_and_run "$scratch/fetched" -DCMAKE_CXX_COMPILER=clang++-22
 pass "FetchContent, with Clang"
 
 {

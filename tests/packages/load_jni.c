@@ -34,7 +34,7 @@ static void *find(const char *name) {
 }
 
 /* Calls a static method of org.queuecore.Native. */
-#define NATIVE(result, name, ...) ((result(*)(void *, void *, ##__VA_ARGS__))find("Java_org_queuecore_Native_" #name))
+#define NATIVE(result, name, ...) ((result (*)(void *, void *, ##__VA_ARGS__))find("Java_org_queuecore_Native_" #name))
 
 static void *count(void *unused) {
     const int64_t tracker = NATIVE(int64_t, create)(&env, NULL);

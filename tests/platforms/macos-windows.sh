@@ -25,7 +25,7 @@ cmake_refuses() {
 for line in "add_subdirectory(\"$PWD\" queuecore)" 'find_package(queuecore REQUIRED)'; do
     project=$scratch/${line%%(*}
     mkdir "$project"
-    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker NONE)' "$line" >"$project/CMakeLists.txt"
+    printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' 'project(broker NONE)' "$line" >"$project/CMakeLists.txt"
     cmake_refuses Darwin "$project"
     cmake_refuses Windows "$project"
     pass "${line%%(*} stops with a message for macOS and Windows"

@@ -27,7 +27,7 @@ class CppNamespaceTest(unittest.TestCase):
 
     def compile(self, source: str, headers: Path, name: str, *flags: str) -> Path:
         output = self.directory / name
-        command = ["g++", "-std=c++17", f"-I{headers}", *flags, "-x", "c++", "-c", "-", "-o", str(output)]
+        command = ["g++", "-std=c++23", f"-I{headers}", *flags, "-x", "c++", "-c", "-", "-o", str(output)]
         subprocess.run(command, input=source, text=True, check=True, cwd=TOP, timeout=300)
         return output
 

@@ -34,7 +34,7 @@ class DoctestMainTest(unittest.TestCase):
         directory = tempfile.TemporaryDirectory()
         cls.addClassCleanup(directory.cleanup)
         cls.program = f"{directory.name}/program"
-        shell(f'source scripts/common.sh; g++ -std=c++17 -I. -x c++ - -x none "$(doctest_main)" -o "{cls.program}"', PROGRAM)
+        shell(f'source scripts/common.sh; g++ -std=c++23 -I. -x c++ - -x none "$(doctest_main)" -o "{cls.program}"', PROGRAM)
 
     def run_program(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
         return subprocess.run([self.program, *arguments], text=True, capture_output=True, timeout=60,
@@ -71,7 +71,7 @@ class DoctestMainTest(unittest.TestCase):
 
     def test_a_workload_whose_result_is_not_judged_does_not_compile(self) -> None:
         code = '#include "tests/loads/case.hpp"\nResult measure();\nvoid test() { measure(); }\n'
-        self.assertIn("nodiscard", shell("g++ -std=c++17 -fsyntax-only -I. -Iinclude -x c++ - 2>&1", code))
+        self.assertIn("nodiscard", shell("g++ -std=c++23 -fsyntax-only -I. -Iinclude -x c++ - 2>&1", code))
 
     def test_a_hang_fails(self) -> None:
         self.assertEqual(self.run_program("hangs", "--timeout=1").returncode, -signal.SIGALRM)

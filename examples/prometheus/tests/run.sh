@@ -26,7 +26,7 @@ command -v promtool >/dev/null || unpack_promtool
 # run SOURCE [COMPILER FLAG...]: compiles a C++ program against the library, and runs it.
 run() {
     local program=$work/${1##*/}.out
-    g++ -std=c++17 -Wall -Wextra -Werror -Iinclude "$@" -L"$target/release" -lqueuecore -pthread -o "$program"
+    g++ -std=c++23 -Wall -Wextra -Werror -Iinclude "$@" -L"$target/release" -lqueuecore -pthread -o "$program"
     LD_LIBRARY_PATH=$target/release "$with_timeout" "$program"
 }
 

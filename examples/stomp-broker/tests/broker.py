@@ -9,8 +9,6 @@ a login. Destinations have the form /queue/NAME, and the broker creates a queue 
 When the store is full, the broker must write "producers are paused until" to standard error.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

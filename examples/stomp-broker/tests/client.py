@@ -4,8 +4,6 @@ Test messages are numbered: a body consists of a decimal number, a space and pad
 receipt of the SEND, so a test can compare what the broker confirmed with what it delivered.
 """
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import itertools

@@ -5,7 +5,7 @@ set -euo pipefail
 broker=${STOMP_BROKER:+$(realpath -e "$STOMP_BROKER")}
 cd "$(dirname "$0")/../../.."
 source scripts/common.sh
-scripts/install-deps.sh python venv stomp-tests
+scripts/install-deps.sh python stomp-tests
 [[ -n $broker ]] || make build-stomp-broker
 export STOMP_BROKER=${broker:-$target/stomp/release/stomp-broker}
 python=$PWD/examples/stomp-broker/python.sh

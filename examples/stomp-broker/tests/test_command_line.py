@@ -1,7 +1,5 @@
 """The broker says where it keeps its data, and explains why it cannot start."""
 
-from __future__ import annotations
-
 import contextlib
 import sqlite3
 import subprocess

@@ -1,7 +1,5 @@
 """The demo runs to its end, and cleans up when it is interrupted."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Whatever exceeds a limit gets an ERROR that names it, except prefetch-count, which is clamped."""
 
-from __future__ import annotations
-
 import resource
 import time
 

@@ -1,7 +1,5 @@
 """A queue stops at rows that have vanished from the store, until they reappear or the operator skips them."""
 
-from __future__ import annotations
-
 import resource
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The broker honours the common extension headers of other brokers, or says in its log that it ignores them."""
 
-from __future__ import annotations
-
 from broker import ProtocolTest
 from client import Frame, new_queue, number_of
 

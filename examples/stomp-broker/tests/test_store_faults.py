@@ -3,8 +3,6 @@
 The faults are real: the tests lock or alter the broker's database from outside, or limit the size of its files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import resource
 import sqlite3

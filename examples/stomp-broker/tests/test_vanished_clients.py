@@ -3,8 +3,6 @@
 The broker runs in a private network namespace. Its clients are in a second one, and vanish when they lose their address.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Runs either reference broker for the tests of their stores. run.sh sets the environment."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

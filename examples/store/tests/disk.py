@@ -9,8 +9,6 @@ The broker uses real files, which play the page cache, and disk.c records its ca
 It assumes that a page of 4 KiB is written whole or not at all, and that a successful flush tells the truth.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import enum

@@ -21,7 +21,7 @@ is_outdated() { [[ ! -e $1 || -n $(find "${@:2}" -newer "$1" \( -name '*.[ch]' -
 
 export DISK_LIBRARY=$programs/disk.so STOMP_BROKER=${STOMP_BROKER:-$target/stomp/release/stomp-broker}
 if is_outdated "$DISK_LIBRARY" $sources/disk.c; then
-    gcc -std=gnu99 -O1 -Wall -Wextra -Werror -shared -fPIC $sources/disk.c -o "$DISK_LIBRARY"
+    gcc -std=gnu23 -O1 -Wall -Wextra -Werror -shared -fPIC $sources/disk.c -o "$DISK_LIBRARY"
 fi
 if [[ ! -v CPP_BROKER ]]; then
     export CPP_BROKER=$programs/cpp-broker

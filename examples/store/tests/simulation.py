@@ -4,8 +4,6 @@ A message is promised once it has been confirmed or delivered. From then on it m
 acknowledged, always with the same message ID, and no other message of its queue may get that ID.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import random

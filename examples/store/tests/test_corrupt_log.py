@@ -1,7 +1,5 @@
 """Damages the write-ahead log of a killed broker, and then restarts or salvages it."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import functools

@@ -4,8 +4,6 @@ Steps 3 and 4 of "Test your deduplication" in docs/history.md are here. The othe
 settings, so they are among its own tests.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Symbolic links, backups and transient read errors, in both brokers."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import shutil

@@ -1,7 +1,5 @@
 """A log whose database is missing or empty must survive a start, and the advice in the refusal must work."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -1,7 +1,5 @@
 """No confirmed message is lost when the power fails after other faults. The power loss is simulated; see disk.py."""
 
-from __future__ import annotations
-
 import collections
 import contextlib
 import functools

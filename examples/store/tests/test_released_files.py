@@ -4,8 +4,6 @@ released/VERSION.tar.xz has four data directories: those of both brokers, after 
 a release, build its brokers, name them in the variables of KINDS, and run this file with the archive's path.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import sqlite3

@@ -1,7 +1,5 @@
 """Damages the files of both brokers, runs examples/store/salvage.py, and starts the broker on the result."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

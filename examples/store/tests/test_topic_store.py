@@ -1,7 +1,5 @@
 """Damages the store of examples/fan_out, and follows the advice that the broker and salvage.py give."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

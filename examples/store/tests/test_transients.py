@@ -1,7 +1,5 @@
 """A kill or a power loss keeps the C++ broker's durable messages, and discards its transient ones."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random
