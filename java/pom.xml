@@ -26,11 +26,13 @@
   </modules>
 
   <properties>
-    <!-- ActiveMQ 5.18 also runs on Java 11. -->
-    <maven.compiler.release>11</maven.compiler.release>
-    <!-- Modules that run ActiveMQ 6 raise this to 17. -->
-    <minimum.jdk>11</minimum.jdk>
-    <minimum.jdk.message>JDK ${minimum.jdk} or later is required. Set JAVA_HOME to a newer JDK.</minimum.jdk.message>
+    <maven.compiler.release>25</maven.compiler.release>
+    <!-- The agent bundles the tracker and is loaded into the JVM of an existing broker. ActiveMQ 5.18 and 5.19 run on
+         Java 11, and cannot always move to 25: there, with the audit log enabled, the JMX operations of 5.18.3 and
+         5.19.2 fail in Subject.getSubject. -->
+    <shipped.release>11</shipped.release>
+    <!-- The tests of the shipped jars also run on an older JVM, and JUnit requires Java 17. -->
+    <shipped.testRelease>17</shipped.testRelease>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The same sources give the same jars. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
@@ -60,6 +62,24 @@
 
   <build>
     <plugins>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.7.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules>
+                <requireJavaVersion>
+                  <version>25</version>
+                  <message>JDK 25 or later is required, but Maven uses ${java.version}. Set JAVA_HOME to a newer JDK.</message>
+                </requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
+              </rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <configuration>
@@ -125,33 +145,6 @@
   </build>
 
   <profiles>
-    <profile>
-      <!-- Names the required JDK before the compiler can print hundreds of errors. -->
-      <id>before-jdk-17</id>
-      <activation><jdk>(,17)</jdk></activation>
-      <build>
-        <plugins>
-          <plugin>
-            <artifactId>maven-enforcer-plugin</artifactId>
-            <!-- The latest version requires Maven 3.9, which Debian 12 does not have. -->
-            <version>3.6.2</version>
-            <executions>
-              <execution>
-                <goals><goal>enforce</goal></goals>
-                <configuration>
-                  <rules>
-                    <requireJavaVersion>
-                      <version>${minimum.jdk}</version>
-                      <message>${minimum.jdk.message}</message>
-                    </requireJavaVersion>
-                  </rules>
-                </configuration>
-              </execution>
-            </executions>
-          </plugin>
-        </plugins>
-      </build>
-    </profile>
     <profile>
       <!-- What Maven Central requires besides the jars. -->
       <id>release</id>

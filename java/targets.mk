@@ -5,7 +5,6 @@
 ##@ The Java tracker and the ActiveMQ agent
 test-java-default: ## Test the Java tracker and the ActiveMQ agent on the default JDK
 	@scripts/install-deps.sh java
-	@scripts/require-jdk.sh 17 mvn
 	@scripts/build-java.sh verify
 
 test-java-newest: ## Test the Java tracker with virtual threads on the newest installed JDK (or set JDK)
@@ -15,7 +14,6 @@ test-java: test-java-default test-java-newest ## Run test-java-default and test-
 
 test-java-slow: ## Run test-java, including the slow scenarios
 	@scripts/install-deps.sh java
-	@scripts/require-jdk.sh 17 mvn
 	@scripts/build-java.sh verify -Pslow
 	@java/test-newest-jdk.sh
 

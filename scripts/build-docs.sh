@@ -9,7 +9,6 @@ inputs=scripts/api-reference
 site=$target/docs
 
 scripts/install-deps.sh python docs
-scripts/require-jdk.sh 11 javac
 rm -rf "$site"
 mkdir -p "$site"
 

@@ -4,7 +4,6 @@
 # The jars run on this processor, with this glibc or a later one. NATIVE_DIR names a folder of libraries to pack instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-scripts/require-jdk.sh 11 mvn
 # Maven would resolve a relative path against each module, and pack no library.
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 

@@ -75,7 +75,6 @@ lint_native() {
 }
 
 lint_java() {
-    scripts/require-jdk.sh 17 mvn javac
     # java/pom.xml sets these options for its modules. The other files need their classes, and the benchmarks a jar.
     scripts/build-java.sh package -DskipTests
     local file module classpath

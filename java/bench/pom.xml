@@ -11,10 +11,6 @@
   <artifactId>queuecore-bench</artifactId>
   <name>Benchmarks of the Java side</name>
 
-  <properties>
-    <minimum.jdk>17</minimum.jdk>
-  </properties>
-
   <dependencies>
     <dependency>
       <groupId>org.queuecore</groupId>

@@ -2,12 +2,11 @@
 # Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about an hour and a half.
 # ROWS is a regular expression that selects rows by name: ROWS='jmh|uncached' make bench-java
 # THREADS is a list of thread counts for each row: ROWS=jmh_half THREADS=1,8,32,64 repeats the table of ActiveMQ's pull request.
-# JDK is the folder of another Java to measure on.
+# JDK is the directory of another JDK to measure on, version 25 or later.
 # RELEASE_JAR is the agent of an earlier release: the rows jmh_* then show that too.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 scripts/install-deps.sh java
-scripts/require-jdk.sh 17 mvn javac "${JDK:+$JDK/bin/}java"
 source scripts/common.sh
 scripts/build-java.sh
 mvn --batch-mode --quiet -Dstyle.color=never -f java/bench/pom.xml package

@@ -13,7 +13,6 @@
   <description>java/check-activemq/run.sh runs it</description>
 
   <properties>
-    <minimum.jdk>17</minimum.jdk>
     <!-- Empty for a run without the agent. -->
     <agent>-javaagent:${project.basedir}/../queuecore-activemq/target/queuecore-activemq-${project.version}.jar</agent>
     <paging>true</paging>

@@ -14,7 +14,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 scripts/install-deps.sh java
-scripts/require-jdk.sh 17 mvn
 own_version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 module=$PWD/java/check-activemq
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)

@@ -12,6 +12,8 @@
   <description>A Java agent for ActiveMQ Classic that tracks memory without lock contention and fixes stalled queues</description>
 
   <properties>
+    <maven.compiler.release>${shipped.release}</maven.compiler.release>
+    <maven.compiler.testRelease>${shipped.testRelease}</maven.compiler.testRelease>
     <agent>${project.build.directory}/${project.build.finalName}.jar</agent>
     <skipTests>false</skipTests>
     <excludedGroups>slow</excludedGroups>
@@ -178,30 +180,6 @@
   </build>
 
   <profiles>
-    <profile>
-      <!-- These JDKs cannot read ActiveMQ 6. The agent compiles to the same classes against 5.18, but its tests require 6. -->
-      <id>before-jdk-17</id>
-      <activation><jdk>(,17)</jdk></activation>
-      <properties>
-        <activemq.version>5.18.3</activemq.version>
-        <maven.test.skip>${skipTests}</maven.test.skip>
-        <minimum.jdk>17</minimum.jdk>
-        <minimum.jdk.message>The agent's tests require JDK 17 or later. Set JAVA_HOME, or pass -DskipTests.</minimum.jdk.message>
-      </properties>
-      <build>
-        <plugins>
-          <plugin>
-            <artifactId>maven-enforcer-plugin</artifactId>
-            <executions>
-              <execution>
-                <phase>process-test-sources</phase>
-                <configuration><skip>${maven.test.skip}</skip></configuration>
-              </execution>
-            </executions>
-          </plugin>
-        </plugins>
-      </build>
-    </profile>
     <profile>
       <!-- All tests, and with the optimizing compiler. -->
       <id>slow</id>

@@ -12,6 +12,8 @@
   <description>A memory tracker for message brokers: memory limits and backpressure without lock contention</description>
 
   <properties>
+    <maven.compiler.release>${shipped.release}</maven.compiler.release>
+    <maven.compiler.testRelease>${shipped.testRelease}</maven.compiler.testRelease>
     <!-- For the JVM of the tests. java/test-newest-jdk.sh sets it. -->
     <jvm.options />
   </properties>

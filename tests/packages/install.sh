@@ -71,7 +71,6 @@ pass "Cargo by itself creates the soname link"
 
 # With an empty Maven repository, earlier installations cannot satisfy the dependency, and ~/.m2 stays unchanged.
 scripts/install-deps.sh demo java
-scripts/require-jdk.sh 11 mvn java
 repository=-Dmaven.repo.local=$scratch/m2
 quietly bash -c "$(page_lines 'Local Maven repository' sh) ${repository@Q}"
 install -D examples/Usage.java "$scratch/maven/src/main/java/Usage.java"
@@ -79,7 +78,7 @@ cat >"$scratch/maven/pom.xml" <<POM
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId><artifactId>broker</artifactId><version>1</version>
-  <properties><maven.compiler.source>11</maven.compiler.source><maven.compiler.target>11</maven.compiler.target></properties>
+  <properties><maven.compiler.release>25</maven.compiler.release></properties>
   $(page_lines 'Local Maven repository' xml)
 </project>
 POM
@@ -87,10 +86,6 @@ quietly mvn --batch-mode --quiet "$repository" -f "$scratch/maven/pom.xml" compi
 "$with_timeout" java -cp "$scratch/maven/target/classes:$scratch/m2/org/queuecore/queuecore/$version/*" Usage |
     diff <(sed -n 's|^// prints: ||p' examples/Usage.java) -
 pass "Maven: a project uses the jar from the local repository"
-
-quietly scripts/build-java.sh package -DskipTests -Pbefore-jdk-17 "$repository"
-[[ $(ls "$scratch/m2/org/apache/activemq/activemq-broker") == 5.* ]]
-pass "Maven: the agent builds against ActiveMQ 5, as it must on JDK 11"
 
 # Copy the working tree, including uncommitted changes, into a new git repository for the test projects to depend on.
 sources=$scratch/vendored/third_party/queuecore

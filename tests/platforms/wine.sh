@@ -30,7 +30,7 @@ quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -Doutpu
 junit=$folder/junit-platform-console-standalone.jar
 classes=$folder/test-classes
 rm -rf "$classes"
-quietly javac --release 11 -cp "$jar:$junit" -d "$classes" java/queuecore/src/test/java/org/queuecore/*.java
+quietly javac --release 17 -cp "$jar:$junit" -d "$classes" java/queuecore/src/test/java/org/queuecore/*.java
 
 echo "The tracker's tests under $(wine --version 2>/dev/null), on Java $(grep -oP '^JAVA_VERSION="\K[^"]+' "$jdk/release")"
 # The class path entries start with Z:, the drive to which Wine maps the Linux root directory.

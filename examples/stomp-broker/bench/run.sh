@@ -11,7 +11,6 @@ source scripts/common.sh
 trap - ERR # Its message is meant for test suites.
 
 scripts/install-deps.sh java
-scripts/require-jdk.sh 17 mvn java
 [[ -n $broker ]] || make build-stomp-broker
 cargo build --release --locked --quiet -p queuecore-stomp-bench --target-dir "$target/stomp"
 quietly mvn --batch-mode -f examples/stomp-broker/bench/pom.xml compile

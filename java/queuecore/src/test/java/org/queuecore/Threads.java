@@ -11,7 +11,7 @@ final class Threads {
     }
 
     /**
-     * Returns a factory of virtual threads, which requires Java 21. Uses reflection, because the tests target Java 11.
+     * Returns a factory of virtual threads, which requires Java 21. Uses reflection, because the tests target Java 17.
      */
     static ThreadFactory virtual() {
         try {
