@@ -40,7 +40,10 @@
     <native.dir>${maven.multiModuleProjectDirectory}/../target/java/native</native.dir>
     <!-- Otherwise the agent's jar is made from the last one, and keeps its old classes and libraries. -->
     <maven.jar.forceCreation>true</maven.jar.forceCreation>
-    <activemq.version>6.3.1</activemq.version>
+    <!-- The latest release whose JDBC store Maven can download. -->
+    <activemq.version>6.3.3</activemq.version>
+    <derby.version>10.17.1.0</derby.version>
+    <slf4j.version>2.0.20</slf4j.version>
     <!-- Every test has a timeout. It runs on a separate thread, because an interrupt does not end every wait. -->
     <junit.options>
       junit.jupiter.execution.timeout.default = 5 m
@@ -53,7 +56,7 @@
       <dependency>
         <groupId>org.junit</groupId>
         <artifactId>junit-bom</artifactId>
-        <version>5.14.4</version>
+        <version>6.1.3</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -100,18 +103,18 @@
         </plugin>
         <plugin>
           <artifactId>maven-compiler-plugin</artifactId>
-          <version>3.15.0</version>
+          <version>3.16.0</version>
         </plugin>
         <plugin>
           <artifactId>maven-surefire-plugin</artifactId>
-          <version>3.5.6</version>
+          <version>3.6.1</version>
           <configuration>
             <properties><configurationParameters>${junit.options}</configurationParameters></properties>
           </configuration>
         </plugin>
         <plugin>
           <artifactId>maven-failsafe-plugin</artifactId>
-          <version>3.5.6</version>
+          <version>3.6.1</version>
           <configuration>
             <properties><configurationParameters>${junit.options}</configurationParameters></properties>
           </configuration>
@@ -138,6 +141,10 @@
         </plugin>
         <plugin>
           <artifactId>maven-install-plugin</artifactId>
+          <version>3.2.0</version>
+        </plugin>
+        <plugin>
+          <artifactId>maven-deploy-plugin</artifactId>
           <version>3.2.0</version>
         </plugin>
       </plugins>

@@ -13,13 +13,15 @@
   <description>java/check-activemq/run.sh runs it</description>
 
   <properties>
+    <!-- The latest release whose tests Maven can download. -->
+    <activemq.version>6.3.1</activemq.version>
     <!-- Empty for a run without the agent. -->
     <agent>-javaagent:${project.basedir}/../queuecore-activemq/target/queuecore-activemq-${project.version}.jar</agent>
     <paging>true</paging>
     <tests>${project.basedir}/tests.txt</tests>
     <!-- The versions of ActiveMQ's own build. -->
     <spring.version>7.0.8</spring.version>
-    <log4j.version>2.26.0</log4j.version>
+    <log4j.version>2.26.1</log4j.version>
   </properties>
 
   <dependencies>
@@ -72,7 +74,7 @@
     <dependency>
       <groupId>org.mockito</groupId>
       <artifactId>mockito-core</artifactId>
-      <version>5.23.0</version>
+      <version>5.25.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -96,13 +98,13 @@
     <dependency>
       <groupId>org.apache.derby</groupId>
       <artifactId>derby</artifactId>
-      <version>10.16.1.1</version>
+      <version>${derby.version}</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.apache.derby</groupId>
       <artifactId>derbytools</artifactId>
-      <version>10.16.1.1</version>
+      <version>${derby.version}</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -26,7 +26,7 @@ random_library=$WINEPREFIX/drive_c/windows/system32/bcryptprimitives.dll
     quietly python3 -m ziglang cc -target x86_64-windows-gnu -shared tests/platforms/bcryptprimitives.c -ladvapi32 -o "$random_library"
 
 quietly mvn --batch-mode -f java/pom.xml --non-recursive dependency:copy -DoutputDirectory="$folder" -Dmdep.stripVersion \
-    -Dartifact=org.junit.platform:junit-platform-console-standalone:1.14.4
+    -Dartifact=org.junit.platform:junit-platform-console-standalone:6.1.3
 junit=$folder/junit-platform-console-standalone.jar
 classes=$folder/test-classes
 rm -rf "$classes"
