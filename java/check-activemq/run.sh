@@ -5,7 +5,7 @@
 #   checksums   whether the agent knows the classes of all releases that Maven can download, or of VERSIONS.
 #               It prints their entries for known-classes.properties
 #   versions    our tests of paging, with brokers of other VERSIONS. 6.4.0+6.3.3 is the broker of 6.4.0 with the KahaDB of 6.3.3
-#   newest      the same tests with the newest ActiveMQ, on the newest installed JDK or the one in the directory JDK
+#   oldest      the same tests with ActiveMQ 5.18, on the oldest installed JDK or the one in the directory JDK
 #   compare     the same scenarios with and without the agent, on 5.x and 6.x, beside idle queues at each of FILLS percent
 #   random      long random runs, each with an unchanged broker as a control
 # For example:
@@ -95,21 +95,21 @@ checksums() {
 }
 
 (($# == 0)) || PARTS=published
-for part in ${PARTS:-published checksums versions newest compare random}; do
+for part in ${PARTS:-published checksums versions oldest compare random}; do
     case $part in
     published) published "$@" ;;
     checksums) checksums ;;
     # Together they have each version of the classes in known-classes.properties.
-    versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3 6.4.0+6.3.3' 'Paging*IT,DeliveryIT' ;;
-    newest)
-        source java/newest-jdk.sh
-        echo "Java $newest_version"
-        VERSIONS='' with_versions 6.4.1+6.3.3 'Paging*IT,DeliveryIT' "-Djvm=${newest:?set JDK to the directory of a JDK}/bin/java"
+    versions) with_versions '5.18.3 5.19.2 6.1.6 6.3.3 6.4.0+6.3.3 6.4.1+6.3.3' 'Paging*IT,DeliveryIT' ;;
+    oldest)
+        source java/oldest-jdk.sh
+        echo "Java $oldest_version"
+        VERSIONS='' with_versions 5.18.3 'Paging*IT,DeliveryIT' "-Djvm=${oldest:?set JDK to the directory of a JDK}/bin/java"
         ;;
     compare) with_versions '5.18.3 6.3.3' 'ComparisonIT#pagingIsNoWorse' "-Dfills=${FILLS:-75,92,98,98.5,100}" ;;
     random) own_tests DeliveryIT "-Dseeds=${SEEDS:-2}" ;;
     *)
-        echo "PARTS has \"$part\"; there are published, checksums, versions, newest, compare and random" >&2
+        echo "PARTS has \"$part\"; there are published, checksums, versions, oldest, compare and random" >&2
         exit 2
         ;;
     esac

@@ -14,7 +14,7 @@
   <properties>
     <maven.compiler.release>${shipped.release}</maven.compiler.release>
     <maven.compiler.testRelease>${shipped.testRelease}</maven.compiler.testRelease>
-    <!-- For the JVM of the tests. java/test-newest-jdk.sh sets it. -->
+    <!-- For the JVM of the tests. java/test-virtual-threads.sh sets it. -->
     <jvm.options />
   </properties>
 
