@@ -64,7 +64,7 @@ class DatabaseFile : LockFile, LogCheck, LogReserve, public Sqlite {
 
   private:
     // SQLite would let all users read a new database. It gives the log and its index the database's permissions.
-    static const std::string& create_if_missing(const std::string& path) {
+    static std::string create_if_missing(const std::string& path) {
         if (path == ":memory:" || access(path.c_str(), F_OK) == 0) return path;
         if (const int file = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600); file >= 0) close(file);
         return path; // SQLite reports any error

@@ -31,6 +31,10 @@ struct DiskError {};
 constexpr std::uint64_t message_bytes = 100;
 
 struct Journal {
+    Journal() = default;
+    Journal(const Journal&) = delete; // on_read points to this object
+    Journal& operator=(const Journal&) = delete;
+
     void read(Page& page) { on_read(page); }
     void fill(Page& page) const {
         for (auto row = rows.lower_bound(page.first()); row != rows.end(); ++row) {

@@ -124,7 +124,7 @@ class ModelRun {
         const bool is_transient = pick(100) < transient_percent_;
         messages_[number] = {queue, is_transient};
         for (std::size_t copies = pick(4) == 0 ? 2 : 1; copies > 0; --copies) {
-            const Confirm confirm = counted([=, index = sent_++](Outcome outcome) {
+            const Confirm confirm = counted([=, this, index = sent_++](Outcome outcome) {
                 CHECK_EQUAL(index, confirmed_++);
                 // A transient message has its outcome at once, so its queue can be deleted while only the confirm waits.
                 if (!is_transient || outcome == Outcome::rejected) CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));

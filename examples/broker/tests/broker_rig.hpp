@@ -64,7 +64,7 @@ struct Rig : Fixture {
         bool may_continue = false;
         run([&] {
             const ProducerId producer = broker->producers().add([] {}, role);
-            may_continue = broker->producers().publish(producer, id(name), body, [=, count = count_outcome()](Outcome outcome) {
+            may_continue = broker->producers().publish(producer, id(name), body, [=, this, count = count_outcome()](Outcome outcome) {
                 broker->producers().remove(producer);
                 count(outcome);
                 answered->set_value();
@@ -117,9 +117,9 @@ struct Rig : Fixture {
         const auto on_message = [on_delivery](ConsumerId, const auto& message) { on_delivery(message.sequence, message.body); };
         run([&] { last_consumer = add_consumer(name, prefetch, on_message, connection); });
         const ConsumerId consumer = last_consumer;
-        return {[=](std::uint64_t sequence) { run([&] { broker->consumers().on_sent(consumer, sequence); }); },
-                [=](std::uint64_t sequence) { run([&] { broker->consumers().acknowledge(consumer, sequence); }); },
-                [=] { run([&] { broker->consumers().unsubscribe(consumer); }); }};
+        return {[=, this](std::uint64_t sequence) { run([&] { broker->consumers().on_sent(consumer, sequence); }); },
+                [=, this](std::uint64_t sequence) { run([&] { broker->consumers().acknowledge(consumer, sequence); }); },
+                [=, this] { run([&] { broker->consumers().unsubscribe(consumer); }); }};
     }
 
     void fill_write_budget() {

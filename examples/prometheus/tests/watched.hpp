@@ -60,7 +60,7 @@ class Watched : public Broker {
     }
 
     void add_devices(Count per_tick, Count stored, Count prefetch = 50) {
-        every(tick, [=] { connect_devices(per_tick, stored, prefetch); });
+        every(tick, [=, this] { connect_devices(per_tick, stored, prefetch); });
     }
 
     void add_producer_that_tries() {

@@ -30,7 +30,7 @@ ssize_t pread64(int file, void *bytes, size_t size, off_t offset) {
 
 @contextlib.contextmanager
 def database_of(broker: Broker) -> Iterator[sqlite3.Connection]:
-    with contextlib.closing(sqlite3.connect(broker.data / "queues.db", TIMEOUT, isolation_level=None)) as database:
+    with contextlib.closing(sqlite3.connect(broker.data / "queues.db", timeout=TIMEOUT, isolation_level=None)) as database:
         yield database
 
 

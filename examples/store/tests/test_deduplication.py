@@ -36,7 +36,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 
 
 def connect(broker: StoreBroker) -> contextlib.closing[sqlite3.Connection]:
-    return contextlib.closing(sqlite3.connect(broker.database, TIMEOUT, isolation_level=None))
+    return contextlib.closing(sqlite3.connect(broker.database, timeout=TIMEOUT, isolation_level=None))
 
 
 def restart(broker: StoreBroker) -> None:

@@ -30,8 +30,8 @@ struct Rig : Fixture {
     Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
         Consumer* consumer = consumers.emplace_back(std::make_shared<Consumer>()).get();
         consumer->prefetch = 10;
-        consumer->send = [=](std::uint64_t sequence, const Body& body) {
-            connections->post([=] {
+        consumer->send = [=, this](std::uint64_t sequence, const Body& body) {
+            connections->post([=, this] {
                 if (acks == Acks::all) server->acknowledge(*consumer, sequence);
                 record_delivery(queue, body);
             });

@@ -2,10 +2,12 @@ package org.queuecore.activemq;
 
 import java.io.IOException;
 import java.io.InputStream;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Properties;
 import org.objectweb.asm.ClassReader;
+import org.objectweb.asm.Type;
 import org.objectweb.asm.tree.ClassNode;
 
 /**
@@ -62,6 +64,11 @@ final class ClassFiles {
     }
 
     boolean hasMember(String owner, String name, String type) throws IOException {
+        if (owner.equals("java/lang/Object")) {
+            // javac calls a method such as getClass through the receiver's type if that is an interface.
+            return Arrays.stream(Object.class.getMethods())
+                    .anyMatch(method -> method.getName().equals(name) && Type.getMethodDescriptor(method).equals(type));
+        }
         return owner.startsWith(ACTIVEMQ) && hasMember(parse(owner), name, type);
     }
 
