@@ -22,15 +22,16 @@ jobs:
         with:
           fetch-depth: 0 # The tests compare with the latest release.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: dtolnay/rust-toolchain@master
-        with:
-          toolchain: ${{ env.RUSTUP_TOOLCHAIN }}
-          components: clippy, rustfmt
+      - run: |
+          curl -sSf https://sh.rustup.rs | sh -s -- -y --default-toolchain "$RUSTUP_TOOLCHAIN" --profile minimal -c clippy,rustfmt
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
       - uses: mamba-org/setup-micromamba@v2
         with:
           environment-name: tools
           create-args: actionlint cmake=4.4 maven=3.10 openjdk=25 python=3.15
-      - run: .ci/run
+      - run: | # The tracker has separate code for Java before 22.
+          micromamba create --yes --prefix /opt/jdk17 --channel conda-forge openjdk=17
+          JDK=/opt/jdk17/lib/jvm .ci/run
         shell: micromamba-shell {0}
 
   miri:

@@ -48,6 +48,8 @@
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
         <configuration>
+          <!-- JMH finds only the benchmarks that its annotation processor has listed. -->
+          <proc>full</proc>
           <!-- JMH's generated code has warnings, and nothing here is public. -->
           <failOnWarning>false</failOnWarning>
           <showWarnings>false</showWarnings>

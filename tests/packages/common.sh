@@ -24,7 +24,8 @@ page_script() {
 new_project() {
     mkdir -p "$1"
     cp examples/history.cpp "$1/broker.cpp"
-    printf '%s\n' 'cmake_minimum_required(VERSION 4.4)' 'project(broker CXX)' \
+    # An installed package must also work with the CMake of the distribution that it is installed on.
+    printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' \
         'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
 }
 

@@ -29,7 +29,7 @@ unpack_musl() {
     quietly env --chdir="$2" "${apt[@]}" download musl
     dpkg-deb --extract "$2"/musl_*.deb "$2"
 }
-musl_cc() { quietly cargo-zigbuild zig cc -- -target "$machine-linux-musl" -dynamic -std=gnu99 -O1 -I"$prefix/include" "$@" -o "$program"; }
+musl_cc() { quietly cargo-zigbuild zig cc -- -target "$machine-linux-musl" -dynamic -std=gnu2x -O1 -I"$prefix/include" "$@" -o "$program"; }
 # on_musl: runs $program with musl's loader. Without GLIBC_TUNABLES, tests/harness/played_cpus.h would set that variable and
 # re-execute the program, bypassing the loader.
 on_musl() { GLIBC_TUNABLES=glibc.pthread.rseq=0 "$with_timeout" "${emulator[@]}" "$loader" --library-path "$prefix/lib" "$program" "$@"; }

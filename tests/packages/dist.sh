@@ -58,15 +58,15 @@ done
 check_installed "$scratch/queuecore-$version-linux-x86_64" "$scratch/with-archive"
 pass "archive in any folder: find_package, pkg-config, static library"
 
-# --- aarch64, emulated: the C tests of all parts
+# --- aarch64, emulated: the C tests of all parts. Debian's cross compiler predates C23.
 arm=$scratch/queuecore-$version-linux-aarch64
 for source in tests/c/*.c; do
-    aarch64-linux-gnu-gcc -std=gnu99 -O1 -I"$arm/include" "$source" -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
+    aarch64-linux-gnu-gcc -std=gnu2x -O1 -I"$arm/include" "$source" -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
     "$with_timeout" "${on_aarch64[@]}" -E LD_LIBRARY_PATH="$arm/lib" "$scratch/arm-test"
     pass "aarch64, $source"
 done
 CROSS_COMPILE=aarch64-linux-gnu- check_static_library "$arm/lib/libqueuecore.a"
-aarch64-linux-gnu-g++ -std=c++17 -I"$arm/include" examples/history.cpp "$arm/lib/libqueuecore.a" -o "$scratch/arm-test"
+aarch64-linux-gnu-g++ -std=c++23 -I"$arm/include" examples/history.cpp "$arm/lib/libqueuecore.a" -o "$scratch/arm-test"
 run_broker "${on_aarch64[@]}" "$scratch/arm-test"
 pass "aarch64, static library"
 

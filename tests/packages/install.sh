@@ -135,17 +135,22 @@ quietly cargo package --manifest-path "$sources/Cargo.toml" --package queuecore 
 tar -tzf "$crate/target/package/queuecore-$version.crate" | awk '/\.(java|cpp|sh)$/ { exit 1 }'
 pass "cargo package: the crate builds by itself, and has no Java, C++ or scripts"
 
-# Test install-deps.sh with stub commands that simulate a non-root user who has Rust and apt-get, but no C++ compiler.
+# Test install-deps.sh with stub commands that simulate a non-root user who has Rust and apt-get, but at first no C++
+# compiler, and then no SQLite.
 mkdir "$scratch/bin"
 fake() { printf '#!/bin/sh\n%s\n' "$2" >"$scratch/bin/$1" && chmod +x "$scratch/bin/$1"; }
 prints_the_command() {
     local output
     ! output=$(PATH=$scratch/bin "$BASH" scripts/install-deps.sh cpp </dev/null 2>&1) &&
-        [[ $output == *"apt-get install "*"g++ cmake"* && $output != *"not found"* ]]
+        [[ $output == *"apt-get install "*libsqlite3-dev* && $output != *"not found"* ]]
 }
 fake cargo true
 fake apt-get false
 fake id 'echo 1000'
+[[ $(PATH=$scratch/bin "$BASH" scripts/install-deps.sh cpp 2>&1 || true) == "g++ is missing. Install GCC "* ]]
+pass "a missing toolchain is named, and not installed"
+fake g++ false
+fake cmake true
 prints_the_command
 fake sudo false
 prints_the_command

@@ -17,7 +17,7 @@ if [[ ! -v LIBRARY ]]; then
     LIBRARY=$target/aarch64/$triple/release/libqueuecore.so
 fi
 cp "$LIBRARY" "$scratch/$(soname "$LIBRARY")"
-aarch64-linux-gnu-gcc -std=gnu99 -O1 -Wall -Wextra -Werror -Iinclude tests/platforms/cpu_lookups.c "$LIBRARY" -pthread -o "$scratch/program"
+aarch64-linux-gnu-gcc -std=gnu2x -O1 -Wall -Wextra -Werror -Iinclude tests/platforms/cpu_lookups.c "$LIBRARY" -pthread -o "$scratch/program"
 
 for workload in reserve admit refused contended; do
     for levels in 1 3 30; do

@@ -48,7 +48,7 @@ final class ClassFiles {
 
     /**
      * Returns whether {@code owner} declares a field or method with this name and JVM type descriptor, or inherits one
-     * from an ActiveMQ type. Supertypes outside ActiveMQ are not searched.
+     * from an ActiveMQ type or as a public method of {@code Object}. Other supertypes are not searched.
      */
     boolean hasMember(ClassNode owner, String name, String type) throws IOException {
         if (owner.methods.stream().anyMatch(method -> method.name.equals(name) && method.desc.equals(type))
