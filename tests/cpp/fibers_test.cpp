@@ -127,6 +127,8 @@ struct WaitingCursor {
         CHECK_EQUAL(cursor->pull(&out, 1), 1);
         CHECK_EQUAL(cursor->pull(&out, 1), 0);
     }
+    WaitingCursor(const WaitingCursor&) = delete; // on_ready points to this object
+    WaitingCursor& operator=(const WaitingCursor&) = delete;
 
     Allocator allocator;
     Usage usage{1'000'000};

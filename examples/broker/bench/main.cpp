@@ -127,7 +127,7 @@ void measure_throughput(const std::vector<Workload>& all, const std::string& fil
 int main(int count, char** arguments) {
     const std::string filter = count > 1 ? arguments[1] : "";
     const char* rounds_text = std::getenv("ROUNDS");
-    const int rounds = rounds_text != nullptr ? std::atoi(rounds_text) : 5;
+    const int rounds = rounds_text != nullptr ? std::stoi(rounds_text) : 5;
     const std::vector<Workload> durable = workloads();
     const std::vector<TransientWorkload> transient = transient_workloads();
     const auto is_selected = [&](const auto& workload) { return workload.name.find(filter) != std::string::npos; };

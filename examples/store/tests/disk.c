@@ -171,10 +171,11 @@ int statvfs(const char* path, struct statvfs* status) {
 static void record_entries(const struct File* directory) {
     char list[4096] = "";
     DIR* entries = opendir(directory->path);
-    if (entries == NULL) abort();
+    const int directory_fd = entries == NULL ? -1 : dirfd(entries);
+    if (directory_fd < 0) abort();
     for (const struct dirent* entry = readdir(entries); entry != NULL; entry = readdir(entries)) {
         struct stat status;
-        if (entry->d_name[0] == '.' || fstatat(dirfd(entries), entry->d_name, &status, 0) != 0) continue;
+        if (entry->d_name[0] == '.' || fstatat(directory_fd, entry->d_name, &status, 0) != 0) continue;
         const size_t used = strlen(list);
         snprintf(list + used, sizeof list - used, "%ju %d %s\n", (uintmax_t)status.st_ino, S_ISDIR(status.st_mode), entry->d_name);
     }

@@ -110,9 +110,10 @@ std::mutex mutex;
 Broker* running = nullptr;
 
 void serve(int socket) {
+    // The stream is never closed, because the broker may still write to its socket after this thread has ended.
     std::FILE* input = fdopen(socket, "r");
     std::unique_lock lock(mutex);
-    if (running == nullptr) return;
+    if (running == nullptr) return; // NOLINT(clang-analyzer-unix.Stream)
     const auto session = std::make_shared<Session>(*running, socket);
     for (bool is_open = true; is_open;) {
         lock.unlock();
@@ -127,6 +128,7 @@ void serve(int socket) {
 // Returns the port, which the system chooses.
 int listen_on_loopback() {
     const int listener = socket(AF_INET, SOCK_STREAM, 0), yes = 1;
+    if (listener < 0) throw std::runtime_error("cannot create a socket");
     sockaddr_in address{AF_INET, 0, {htonl(INADDR_LOOPBACK)}, {}};
     auto* generic = reinterpret_cast<sockaddr*>(&address);
     socklen_t size = sizeof address;
