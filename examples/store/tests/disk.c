@@ -171,7 +171,8 @@ int statvfs(const char* path, struct statvfs* status) {
 static void record_entries(const struct File* directory) {
     char list[4096] = "";
     DIR* entries = opendir(directory->path);
-    const int directory_fd = entries == NULL ? -1 : dirfd(entries);
+    if (entries == NULL) abort();
+    const int directory_fd = dirfd(entries);
     if (directory_fd < 0) abort();
     for (const struct dirent* entry = readdir(entries); entry != NULL; entry = readdir(entries)) {
         struct stat status;

@@ -65,7 +65,7 @@ final class ClassFiles {
 
     boolean hasMember(String owner, String name, String type) throws IOException {
         if (owner.equals("java/lang/Object")) {
-            // javac calls a method such as getClass through the receiver's type if that is an interface.
+            // javac compiles store.getClass() to a call on the store's interface, which does not declare that method.
             return Arrays.stream(Object.class.getMethods())
                     .anyMatch(method -> method.getName().equals(name) && Type.getMethodDescriptor(method).equals(type));
         }
