@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <deque>
 
-inline void require(bool is_true) {
+inline void require(const auto& is_true) {
     if (!is_true) std::abort();
 }
 

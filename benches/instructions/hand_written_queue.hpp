@@ -62,7 +62,7 @@ class HandWritten {
 
     [[gnu::noinline]] void sent(std::uint64_t /*id*/, std::uint64_t /*sequence*/) { CHECK(used_ < memory_limit / 2); }
 
-    [[gnu::noinline]] void settle(std::uint64_t id, std::uint64_t sequence) {
+    [[gnu::noinline]] void ack(std::uint64_t id, std::uint64_t sequence) {
         auto& in_flight = states_.at(id)->in_flight;
         const auto found = in_flight.find(sequence);
         CHECK(found != in_flight.end());

@@ -37,7 +37,7 @@ void count(std::uint64_t backlog, std::uint64_t step) {
         group.push(queue, {++pushed * step, 0, message_bytes, 0});
         if (pushed % backlog != 0) return;
         while (const std::size_t pulled = group.pull(queue, out.data(), out.size())) {
-            for (std::size_t i = 0; i < pulled; ++i) group.ack(queue, out[i].sequence);
+            for (std::size_t i = 0; i < pulled; ++i) std::ignore = group.ack(queue, out[i].sequence);
         }
     });
     CHECK_EQUAL(group.stats().loaded, messages);

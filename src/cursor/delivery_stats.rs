@@ -19,22 +19,11 @@ pub struct DeliveryStats {
 }
 
 /// Why a message in flight leaves its queue.
-#[derive(Clone, Copy, PartialEq)]
-#[repr(u8)]
-pub(crate) enum Exit {
+#[derive(Clone, Copy)]
+pub(super) enum Exit {
     Acknowledged,
     /// The broker has deleted the message, which says nothing about the progress of its consumer.
     Removed,
-    /// The caller acknowledges the message and takes its body. A group refuses if the message was reported as sent, or
-    /// if its body was released.
-    Taken,
-    /// The caller acknowledges the message without learning whether it has to free the body. A group refuses if the
-    /// message was reported as sent, because the group may then have released the body.
-    #[cfg_attr(
-        not(all(feature = "capi", not(loom))),
-        allow(dead_code, reason = "only `qc_group_ack` uses it")
-    )]
-    AcknowledgedBlindly,
 }
 
 /// Counts a queue's completed deliveries by outcome. Every delivery is either counted here or still in flight, so the
@@ -51,7 +40,7 @@ impl EndedDeliveries {
     #[inline(always)]
     pub fn count_exit(&mut self, exit: Exit) {
         match exit {
-            Exit::Acknowledged | Exit::Taken | Exit::AcknowledgedBlindly => self.acknowledged += 1,
+            Exit::Acknowledged => self.acknowledged += 1,
             Exit::Removed => self.removed += 1,
         }
     }

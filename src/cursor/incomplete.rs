@@ -170,7 +170,7 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Records that the broker has tried to acknowledge or remove a message that is not in flight. If the message was
+    /// Records that the broker has tried to acknowledge a message that is not in flight. If the message was
     /// requeued, the broker may delete its row regardless, so a reread need not find it.
     pub(crate) fn note_late_acknowledgement(&mut self, sequence: u64) {
         if sequence <= self.cache.last_delivered() && self.cache.mark_doubtful(sequence) {

@@ -116,7 +116,7 @@ static void group_errors_say_what_to_do(void) {
     uint64_t body = 0;
     size_t count = 0;
     FAILS(qc_group_committed(group, queue, 5), QC_ERR_NOT_FOUND, "pushed as uncommitted");
-    FAILS(qc_group_settle(group, queue, 5, &body), QC_ERR_NOT_FOUND, "in flight");
+    FAILS(qc_group_ack(group, queue, 5, &body), QC_ERR_NOT_FOUND, "in flight");
     FAILS(qc_group_fetched(group, queue, 0, NULL, 0), QC_ERR_MISUSE, "FETCH_STARTED");
     FAILS(qc_group_pull(group, queue, 1, &message, &count), QC_ERR_STORE, "return 0");
     CHECK(strstr(qc_last_error(), "C++") == NULL); // a read pool's EIO gets the same text

@@ -88,7 +88,7 @@ static void deliver(broker *b, queue *q) {
     const size_t accepted = below(&b->random, 8) == 0 ? count / 2 : count;
     for (size_t i = 0; i < accepted; ++i) {
         uint64_t user = 0;
-        OK(qc_group_settle(group, q->id, q->next++, &user));
+        OK(qc_group_ack(group, q->id, q->next++, &user));
         if (user != 0) free_body(user);
     }
     for (size_t i = accepted; i < count; ++i) OK(qc_group_requeue(group, q->id, messages[i].sequence));

@@ -101,7 +101,7 @@ static long consume(qc_queue_id queue) {
     if (status == QC_ERR_STORE) return -1;
     OK(status);
     if (count == 0) return 0;
-    OK(qc_group_ack(loop->group, queue, message.sequence));
+    OK(qc_group_ack(loop->group, queue, message.sequence, &message.user));
     free_body(message.user);
     return (long)message.sequence;
 }

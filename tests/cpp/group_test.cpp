@@ -49,7 +49,7 @@ void test_each_call_reaches_its_queue() {
     for (const std::uint64_t sequence : {2, 3, 4, 5, 6}) CHECK(group.push(queue, {sequence, 0, size, 0}, sequence == 2));
     group.committed(queue, 1);
     group.aborted(queue, 2);
-    group.remove_message(queue, 3);
+    CHECK_EQUAL(group.remove_message(queue, 3), 0);
 
     std::array<qc_message, 2> out{};
     CHECK(group.pull(queue, out.data(), 2) == 2 && out[1].sequence == 4);
@@ -61,6 +61,32 @@ void test_each_call_reaches_its_queue() {
     CHECK(group.queue_stats(queue).in_memory == 3);
     group.clear(queue);
     CHECK(journal.discarded == 5 && other.discarded == 0 && group.usage(queue)->bytes() == 0);
+}
+
+// These would compile for a std::optional, and test the body instead of whether the message was in flight.
+static_assert(!std::is_invocable_v<std::equal_to<>, queuecore::Acknowledged, bool>);
+static_assert(!std::is_convertible_v<queuecore::Acknowledged, std::optional<bool>>);
+
+void test_bodies_in_flight_are_returned_or_discarded() {
+    Journal journal;
+    queuecore::Group group(queuecore::Usage(100 * size));
+    const qc_queue_id queue = group.add_queue(journal);
+    std::array<qc_message, 6> out{};
+    for (std::uint64_t sequence = 1; sequence <= out.size(); ++sequence) CHECK(group.push(queue, {sequence, 10 * sequence, size, 0}));
+    CHECK_EQUAL(group.pull(queue, out.data(), out.size()), out.size());
+    CHECK(group.sent(queue, 2) && group.release_body(queue, 3) && group.sent(queue, 5) && group.release_body(queue, 6));
+
+    CHECK_EQUAL(*group.ack(queue, 1), 10);
+    CHECK_EQUAL(*group.ack(queue, 2), 20);
+    const std::optional<std::uint64_t> released = group.ack(queue, 3);
+    CHECK(released == 0U);
+    CHECK_EQUAL(group.ack(queue, 3).value_or(7), 7);
+    CHECK_EQUAL(group.remove_message(queue, 4), 40);
+    CHECK_EQUAL(group.remove_message(queue, 5), 0);
+    CHECK_EQUAL(group.remove_message(queue, 6), 0);
+    CHECK_EQUAL(journal.discarded, 3);
+    CHECK_EQUAL(group.usage(queue)->bytes(), 0);
+    CHECK_EQUAL(group.delivery_stats().acknowledged, 3);
 }
 
 void test_failed_reads() {
@@ -103,7 +129,7 @@ void test_moves_and_removals() {
     CHECK(journal.discarded == 1 && broker.bytes() == size);
     bytes.release();
     for (const qc_queue_id wrong : {queue, foreign}) {
-        CHECK(status_of([&] { group.usage(wrong); }) == QC_ERR_MISUSE && status_of([&] { group.ack(wrong, 1); }) == QC_ERR_MISUSE);
+        CHECK(status_of([&] { group.usage(wrong); }) == QC_ERR_MISUSE && status_of([&] { return group.ack(wrong, 1); }) == QC_ERR_MISUSE);
     }
     CHECK(broker.bytes() == 0 && group.stats().queues == 0);
 }
@@ -152,6 +178,7 @@ void test_the_list_of_queues() {
 int main() {
     test_the_list_of_queues();
     test_each_call_reaches_its_queue();
+    test_bodies_in_flight_are_returned_or_discarded();
     test_failed_reads();
     test_moves_and_removals();
     test_a_producer_that_blocks_wakes_the_dispatcher();

@@ -108,7 +108,7 @@ void a_message_that_is_moved_while_its_consumer_leaves_does_not_stop_the_queue()
         }
         std::uint64_t oldest = 1;
     };
-    for (const auto end : {&queuecore::Group::remove_in_flight, &queuecore::Group::settle}) {
+    for (const bool acknowledges : {false, true}) {
         Rows rows;
         queuecore::Group group{queuecore::Usage(1'000'000)};
         const qc_queue_id queue = group.add_queue(rows);
@@ -118,7 +118,7 @@ void a_message_that_is_moved_while_its_consumer_leaves_does_not_stop_the_queue()
         group.release_body(queue, 1);
         group.consumers_left(queue);
         rows.oldest = 2;
-        CHECK(!(group.*end)(queue, 1));
+        CHECK(acknowledges ? !group.ack(queue, 1) : group.remove_message(queue, 1) == 0);
         CHECK_EQUAL(group.pull(queue, &message, 1), 1);
         CHECK_EQUAL(message.sequence, 2);
     }

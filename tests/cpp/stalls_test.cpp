@@ -60,7 +60,7 @@ void a_consumer_without_credit_stops_waiting_for_memory() {
     for (std::uint64_t sequence = 1; sequence <= 75; ++sequence) group.push(queue, {sequence, 0, 10, 0});
     for (qc_message message; group.pull(queue, &message, 1) > 0;) {}
     CHECK(group.waits_for_memory(queue));
-    for (std::uint64_t sequence = 1; sequence <= 50; ++sequence) group.ack(queue, sequence);
+    for (std::uint64_t sequence = 1; sequence <= 50; ++sequence) CHECK(group.ack(queue, sequence));
     while (group.next_ready()) {}
     CHECK(group.waits_for_memory(queue)); // the consumer may be between two polls
     for (int tick = 0; tick < 1000; ++tick) group.tick();

@@ -133,7 +133,7 @@ class BasicQueue : public queuecore::Store {
     void expire_oldest(std::uint64_t count) {
         for (std::uint64_t i = 0; i < count; ++i) {
             rows_[i].is_deleted = true;
-            group_.remove_message(id_, rows_[i].sequence);
+            std::ignore = group_.remove_message(id_, rows_[i].sequence);
         }
     }
 
@@ -272,8 +272,7 @@ class BasicQueue : public queuecore::Store {
     }
 
     void acknowledge(std::uint64_t sequence) {
-        // Some suites also run with libraries that lack settle().
-        CHECK(world_.reports_sent ? group_.settle(id_, sequence).has_value() : group_.ack(id_, sequence));
+        CHECK(group_.ack(id_, sequence));
         if (dispatcher) dispatcher->settle(sequence);
         rows_[row_from(sequence)].is_deleted = true;
         in_flight_ -= 1;

@@ -16,7 +16,7 @@ class Script {
         return message.sequence;
     }
     void ack(std::uint64_t sequence) const { CHECK(group_.ack(id_, sequence)); }
-    void expire(std::uint64_t sequence) const { group_.remove_message(id_, sequence); }
+    void expire(std::uint64_t sequence) const { std::ignore = group_.remove_message(id_, sequence); }
     void reject_next() const { CHECK(group_.requeue(id_, pull())); }
     void put_back_next() const { CHECK(group_.put_back(id_, pull())); }
     void leave() const { group_.consumers_left(id_); }

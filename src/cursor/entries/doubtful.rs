@@ -1,5 +1,5 @@
-//! Marks the requeued messages that are *doubtful*: the broker has tried to acknowledge or remove them since, and may
-//! have deleted their rows.
+//! Marks the requeued messages that are *doubtful*: the broker has tried to acknowledge them since, and may have
+//! deleted their rows.
 //!
 //! That happens when a consumer disconnects while the broker is moving one of its messages to another queue. The message
 //! is still redelivered if its body or its row exists, but the queue must not stop if a reread finds no row.

@@ -12,10 +12,10 @@ use super::{Chunk, END, Entries, Message};
 const REREAD_SPAN: usize = 200;
 
 impl Entries {
-    /// Marks the body of a message as released, and the message as sent if `marks_sent`. Returns the message and
-    /// whether its body was already released, or `None` if the message is not in flight.
+    /// Marks the body of a message as released. Returns the message and whether its body was already released, or
+    /// `None` if the message is not in flight.
     #[inline(always)]
-    pub fn mark_released(&mut self, sequence: u64, marks_sent: bool) -> Option<(&mut Message, bool)> {
+    pub fn mark_released(&mut self, sequence: u64) -> Option<(&mut Message, bool)> {
         let (at, place) = self.find(sequence, InFlight)?;
         self.has_released = true;
         self.stop_keeping(at, place);
@@ -24,8 +24,6 @@ impl Entries {
         chunk.pinned |= 1 << place;
         if chunk.is_sent(place) {
             self.unindex_if_none_kept(at);
-        } else {
-            chunk.sent |= u64::from(marks_sent) << place;
         }
         Some((&mut self.chunks[at].items[place], was_released))
     }
@@ -33,11 +31,6 @@ impl Entries {
     /// Whether any body has been released, even if its message is gone by now.
     pub fn has_released(&self) -> bool {
         self.has_released
-    }
-
-    /// Whether a message is in flight and its body has been released.
-    pub fn is_released(&mut self, sequence: u64) -> bool {
-        self.find(sequence, InFlight).is_some_and(|(at, place)| self.chunks[at].is_released(place))
     }
 
     /// Returns the sequence number before which a reread from `first` may span messages that need no reloading.

@@ -4,14 +4,23 @@
 //! release would walk over all unsent and already released messages, of which a stalled consumer can have millions.
 //!
 //! # Invariants
-//! 1. Only messages in flight are marked as sent, so the mark never carries over to a redelivery. The mark remains when
-//!    the body is released, so that calls treat a sent message the same before and after the release.
+//! 1. Only messages in flight are marked as sent, so the mark never carries over to a redelivery.
 //! 2. The index has the `KEPT` bit for exactly those chunks in which a sent message still has its body.
 //! 3. `kept_bytes` is the size of those messages.
 
 use super::State::InFlight;
 use super::chunk_index::KEPT;
 use super::{Chunk, Entries};
+
+/// Who has the body of a message in flight.
+pub enum Body {
+    /// The broker has it.
+    Unsent,
+    /// The broker has handed it to the group.
+    Sent,
+    /// It has been discarded.
+    Released,
+}
 
 impl Entries {
     /// Marks a message as sent without releasing its body. Returns `None` if the message is not in flight.
@@ -29,9 +38,14 @@ impl Entries {
         Some(())
     }
 
-    /// Whether a message is in flight and marked as sent, even if its body has been released.
-    pub fn is_sent(&mut self, sequence: u64) -> bool {
-        self.find(sequence, InFlight).is_some_and(|(at, place)| self.chunks[at].is_sent(place))
+    /// Returns `None` if the message is not in flight.
+    pub fn body_in_flight(&mut self, sequence: u64) -> Option<Body> {
+        let (at, place) = self.find(sequence, InFlight)?;
+        Some(match &self.chunks[at] {
+            chunk if chunk.is_released(place) => Body::Released,
+            chunk if chunk.is_sent(place) => Body::Sent,
+            _ => Body::Unsent,
+        })
     }
 
     /// Returns the sequence number of the first sent message that still has its body.

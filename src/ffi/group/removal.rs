@@ -1,8 +1,7 @@
 //! The C functions for expiry and purging.
 
-use super::consumers::take_user;
-use super::{change, qc_group, qc_queue_id};
-use crate::cursor::Exit;
+use super::{QueueStore, change, qc_group, qc_queue_id};
+use crate::ffi::arguments::Output;
 use crate::ffi::common::qc_status;
 use crate::group::Group;
 
@@ -15,8 +14,12 @@ use crate::group::Group;
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
 /// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or
 /// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so only its row may be deleted
-/// later. A body in flight remains yours: free it when the consumer is done, because qc_group_settle() will not find
-/// the message. After qc_group_sent(), however, the group discards it.
+/// later.
+///
+/// If the message is in flight and its body is still yours, the call writes its qc_message.user to *user, so free that
+/// body when the consumer is done. Otherwise it writes 0, and a sent body goes to qc_store.discard like a cached one.
+/// user must not be NULL. A removal does not count as an acknowledgement, so that expiry cannot make a hung consumer
+/// look healthy.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
 /// for that rule and the common errors.
@@ -25,31 +28,15 @@ pub unsafe extern "C" fn qc_group_remove_message(
     group: *mut qc_group,
     queue: qc_queue_id,
     sequence: u64,
-) -> qc_status {
-    // SAFETY: as the caller promises.
-    unsafe { change(group, queue, |group, queue| group.remove_message(queue, sequence)) }
-}
-
-/// Removes a message in flight without counting an acknowledgement, and writes its qc_message.user to *user, or 0 if
-/// its body was released.
-///
-/// Use it instead of qc_group_settle() when you delete a message in flight, so that expiry does not make a hung
-/// consumer look healthy in the statistics. Free the body unless *user is 0, even after qc_group_sent(). user must not
-/// be NULL.
-///
-/// Fails with QC_ERR_NOT_FOUND if the message is not in flight; qc_group_remove_message() removes a message in any
-/// state.
-///
-/// It may run tracker callbacks. Only the group's thread may call it; see qc_group for that rule and the common errors.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn qc_group_remove_in_flight(
-    group: *mut qc_group,
-    queue: qc_queue_id,
-    sequence: u64,
     user: *mut u64,
 ) -> qc_status {
-    // SAFETY: the header requires each pointer to be valid or NULL, and the group not to be in use by another thread.
-    unsafe { take_user(group, queue, sequence, user, Exit::Removed) }
+    let remove = |group: &mut Group<QueueStore>, queue| {
+        // SAFETY: the header requires each pointer to be valid or NULL.
+        let user = unsafe { Output::new("user", user) }?;
+        Ok(user.write(group.remove_message(queue, sequence)?.map_or(0, |message| message.user)))
+    };
+    // SAFETY: the header requires `group` to be NULL, or alive and not in use by another thread.
+    unsafe { change(group, queue, remove) }
 }
 
 /// Purges a queue: removes all messages that are neither in flight nor uncommitted, and discards their cached bodies.

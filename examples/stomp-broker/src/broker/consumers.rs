@@ -166,8 +166,7 @@ impl Broker {
             self.queues.group.requeue(queue, row.id.sequence())?;
             return Ok(());
         }
-        // Unlike the group's `ack`, `settle` also accepts a message that was reported as sent.
-        self.queues.group.settle(queue, row.id.sequence())?;
+        self.queues.group.ack(queue, row.id.sequence())?;
         self.writer.delete(row);
         client.changes.deletes = self.writer.submitted().deletes;
         self.pending_deletes.add(queue, &mut self.queues.group.store_mut(queue)?.deletes);
