@@ -8,10 +8,13 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 
-# Prints the header's declarations without comments, and then the constants that programs compile in.
+# Prints the declarations without comments, and then the constants that programs compile in. The scheduler's header is
+# internal, but its calls are compiled into every program with a C++ read pool.
 interface() {
-    grep -v '^#' include/queuecore.h | sed 's|//.*||; s|QUEUECORE_HOT||' | gcc -fpreprocessed -E -P - |
-        tr -s ' \n' ' ' | sed 's/; /;\n/g; s/ $/\n/'
+    local header
+    for header in include/queuecore.h include/queuecore/read_pool_scheduler.hpp; do
+        grep -v '^#' $header | sed 's|//.*||; s|QUEUECORE_HOT||' | gcc -fpreprocessed -E -P - | tr -s ' \n' ' ' | sed 's/; /;\n/g; s/ $/\n/'
+    done
     grep '^#define QC_' include/queuecore.h | grep -v '^#define QC_VERSION ' | sed 's| *//.*||'
 }
 

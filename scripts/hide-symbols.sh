@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# hide-symbols.sh ARCHIVE: makes all symbols of the static library local, except the functions of queuecore.h.
+# hide-symbols.sh ARCHIVE: makes all symbols of the static library local, except the functions of the C ABI.
 # CROSS_COMPILE is the prefix of the binutils for another architecture, such as aarch64-linux-gnu-.
 #
 # rustc leaves every crate's symbols global. A broker plugin would export them, and could clash with other Rust code.

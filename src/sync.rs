@@ -11,6 +11,7 @@ pub(crate) use std::time::Instant;
 
 mod address_set;
 pub(crate) mod cursor_call;
+pub(crate) mod process;
 #[cfg(not(loom))]
 mod processor;
 #[cfg(not(loom))]

@@ -19,8 +19,8 @@ function(add_test_program source)
   string(REPLACE "." "_" target ${name})
   add_executable(${target} ${source})
   target_link_libraries(${target} PRIVATE queuecore::queuecore Threads::Threads ${CMAKE_DL_LIBS})
-  # All C++ programs share the first one's precompiled headers, except one that has to configure libstdc++ itself.
-  if(name MATCHES "\\.cpp$" AND NOT name STREQUAL "read_pool_clock_test.cpp")
+  # All C++ programs share the first one's precompiled headers.
+  if(name MATCHES "\\.cpp$")
     if(first_program)
       target_precompile_headers(${target} REUSE_FROM ${first_program})
     else()
@@ -33,10 +33,6 @@ function(add_test_program source)
 endfunction()
 
 file(GLOB sources CONFIGURE_DEPENDS c/*.c cpp/*.cpp)
-if(QUICK)
-  # This program cannot use the precompiled headers, so it is one of the slowest to compile.
-  list(FILTER sources EXCLUDE REGEX "/read_pool_clock_test\\.cpp$")
-endif()
 foreach(source IN LISTS sources)
   add_test_program(${source})
 endforeach()

@@ -2,7 +2,7 @@
 #ifndef EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
 #define EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
 
-#include <queuecore/owning.hpp>
+#include <queuecore.hpp>
 
 #include <functional>
 #include <memory>

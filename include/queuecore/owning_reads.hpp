@@ -34,6 +34,14 @@ qc_message message_for(std::uint64_t sequence, std::uint64_t size_bytes, const s
     return {sequence, reinterpret_cast<std::uintptr_t>(body.get()), static_cast<std::uint32_t>(size_bytes), 0};
 }
 
+inline std::exception_ptr make_error(qc_status status, const char* reason) noexcept {
+    try {
+        throw Error(status, reason);
+    } catch (...) { // or std::bad_alloc
+        return std::current_exception();
+    }
+}
+
 // What a store has read. It owns the bodies of its messages.
 template <typename Body>
 struct ReadResult {

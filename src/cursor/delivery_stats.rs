@@ -18,33 +18,17 @@ pub struct DeliveryStats {
     pub put_back: u64,
 }
 
-/// Why a message in flight leaves its queue.
-#[derive(Clone, Copy)]
-pub(super) enum Exit {
-    Acknowledged,
-    /// The broker has deleted the message, which says nothing about the progress of its consumer.
-    Removed,
-}
-
 /// Counts a queue's completed deliveries by outcome. Every delivery is either counted here or still in flight, so the
 /// total can be derived, and a pull does not have to update a counter.
 #[derive(Default)]
 pub(super) struct EndedDeliveries {
-    acknowledged: u64,
-    removed: u64,
+    pub acknowledged: u64,
+    pub removed: u64,
     pub requeued: u64,
     pub put_back: u64,
 }
 
 impl EndedDeliveries {
-    #[inline(always)]
-    pub fn count_exit(&mut self, exit: Exit) {
-        match exit {
-            Exit::Acknowledged => self.acknowledged += 1,
-            Exit::Removed => self.removed += 1,
-        }
-    }
-
     pub fn consumed(&self) -> u64 {
         self.acknowledged + self.removed
     }

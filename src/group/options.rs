@@ -8,13 +8,15 @@ use crate::cursor;
 /// MiB. The values are checked by `add_queue`, and only the memory limit can be changed afterwards.
 ///
 /// ```
-/// let options = queuecore::group::QueueOptions::default().with_limit(64 << 20);
+/// let options = queuecore::group::QueueOptions::default().with_limit(64 << 20).with_page_messages(1000);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[must_use]
 pub struct QueueOptions {
     pub(super) limit: u64,
-    pub(super) cursor: cursor::Options,
+    cursor: cursor::Options,
+    page_messages: Option<usize>,
+    page_bytes: Option<u64>,
     pub(super) has_hard_limit: bool,
     pub(super) store_expires_rows: bool,
 }
@@ -30,19 +32,26 @@ impl QueueOptions {
         QueueOptions { limit: bytes, ..self }
     }
 
+    /// Sets the maximum number of messages in one store read. It must be at least 1, is capped at 65,536, and defaults
+    /// to 200.
+    pub fn with_page_messages(self, page_messages: usize) -> QueueOptions {
+        QueueOptions { page_messages: Some(page_messages), ..self }
+    }
+
+    /// Sets the maximum size of one store read in bytes, although a read always has room for one message. It is capped
+    /// at 2^40, and defaults to 1 MiB. Under memory pressure, the group may read smaller pages.
+    pub fn with_page_bytes(self, page_bytes: u64) -> QueueOptions {
+        QueueOptions { page_bytes: Some(page_bytes), ..self }
+    }
+
     /// Sets how the queue caches new messages and reads its backlog.
     ///
     /// - `high_percent` is the high-water mark, at which the queue stops caching and reading, as a percentage of [its
     ///   own limit](QueueOptions::with_limit). It must be between 1 and 100, and defaults to 70.
-    /// - `page_messages` is the maximum number of messages in one store read. It must be at least 1, is capped at
-    ///   65,536, and defaults to 200.
-    /// - `page_bytes` is the maximum size of one store read in bytes, although a read always has room for one message.
-    ///   It is capped at 2^40, and defaults to 1 MiB.
+    /// - `page_messages` and `page_bytes` apply unless you also call their own setters, in any order.
     /// - `lazy_dispatch` reads only as many messages as a pull asks for, which rules out read-ahead. It is off by
     ///   default.
     /// - `bypass_cache` sends every new message to the backlog instead of caching it. It is off by default.
-    ///
-    /// Under memory pressure, the group may read smaller pages than these options allow, but never larger ones.
     pub fn with_cursor_options(self, options: cursor::Options) -> QueueOptions {
         QueueOptions { cursor: options, ..self }
     }
@@ -69,5 +78,13 @@ impl QueueOptions {
     /// report each deleted row with `remove_message` if you can.
     pub fn with_store_expires_rows(self, store_expires_rows: bool) -> QueueOptions {
         QueueOptions { store_expires_rows, ..self }
+    }
+
+    pub(super) fn for_cursor(&self) -> cursor::Options {
+        cursor::Options {
+            page_messages: self.page_messages.unwrap_or(self.cursor.page_messages),
+            page_bytes: self.page_bytes.unwrap_or(self.cursor.page_bytes),
+            ..self.cursor
+        }
     }
 }

@@ -1,7 +1,7 @@
-// qc_read_pool_create() when the system refuses a thread. The test replaces two pthread functions, which requires dynamic
+// The pools of C and C++ when the system refuses a thread. The test replaces two pthread functions, which requires dynamic
 // linking, so it is not among the C tests that also run with the static library.
 #include "../harness/check.h"
-#include <queuecore.h>
+#include <queuecore/read_pool.hpp>
 
 #include <cerrno>
 #include <csignal>
@@ -21,6 +21,17 @@ pthread_key_t create_key() {
     pthread_key_t key{};
     CHECK_EQUAL(pthread_key_create(&key, nullptr), 0);
     return key;
+}
+
+void check_that_a_cpp_pool_fails(std::size_t workers) {
+    const auto captured = std::make_shared<int>();
+    try {
+        const queuecore::owning::ReadPool pool(workers, std::chrono::seconds(1), [captured](std::size_t /*worker*/) {});
+        CHECK(false);
+    } catch (const std::system_error& error) {
+        CHECK(error.code() == std::errc::resource_unavailable_try_again);
+    }
+    CHECK_EQUAL(captured.use_count(), 1);
 }
 } // namespace
 
@@ -47,6 +58,7 @@ int main() {
         CHECK_EQUAL(qc_read_pool_create(&callbacks, workers, INT64_MAX, &pool), QC_ERR_NO_MEMORY);
         CHECK(std::strstr(qc_last_error(), "could not start a thread") != nullptr);
         CHECK(pool == nullptr);
+        check_that_a_cpp_pool_fails(workers);
         CHECK_EQUAL(threads, 0);
         sigset_t blocked;
         CHECK_EQUAL(pthread_sigmask(SIG_BLOCK, nullptr, &blocked), 0);

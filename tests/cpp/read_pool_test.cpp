@@ -41,6 +41,7 @@ void fail_slowly(Page& page, std::size_t worker) {
 void bad_arguments_are_rejected() {
     CHECK_EQUAL(status_of([] { const ReadPool pool(0, 1s); }), QC_ERR_INVALID);
     CHECK_EQUAL(status_of([] { const ReadPool pool(1, 0s); }), QC_ERR_INVALID);
+    CHECK_EQUAL(status_of([] { const ReadPool pool(SIZE_MAX, 1s); }), QC_ERR_INVALID);
 }
 
 void a_waiting_read_does_not_time_out() {
@@ -213,6 +214,23 @@ void a_connection_stays_in_use_unless_it_hangs(bool hangs) {
     CHECK_EQUAL(uses > 2, !hangs);
 }
 
+void a_connection_that_has_hung_once_comes_back_into_use() {
+    std::atomic<std::size_t> bad_worker{SIZE_MAX};
+    std::atomic<bool> is_back{false};
+    const ReadPool pool(2, 20ms);
+    PoolHost host;
+    const auto query = [&](Page& page, std::size_t worker) {
+        if (bad_worker == SIZE_MAX) {
+            bad_worker = worker;
+            return wait_until([&] { return pool.stats().timeouts > 0; });
+        }
+        if (worker == bad_worker) is_back = true;
+        fill(page);
+    };
+    host.add(pool, query, 1'000'000'000);
+    host.run_until([&] { return is_back.load(); });
+}
+
 void a_stall_of_the_whole_store_leaves_no_connection_idle() {
     std::atomic<int> queries{0};
     std::array<std::atomic<int>, 2> successes{};
@@ -339,6 +357,7 @@ int main() {
     a_pool_whose_connections_have_all_failed_tries_each_of_them();
     a_connection_stays_in_use_unless_it_hangs(false);
     a_connection_stays_in_use_unless_it_hangs(true);
+    a_connection_that_has_hung_once_comes_back_into_use();
     a_stall_of_the_whole_store_leaves_no_connection_idle();
     a_worker_whose_strike_is_cleared_gets_its_wake_up();
     a_worker_that_has_hung_is_used_while_the_other_is_blocked(false);

@@ -9,9 +9,12 @@ mod host;
 mod panicking_bodies;
 mod promises;
 mod random;
-// Under Miri, every query would exceed its timeout. The pool has no unsafe code.
+// Under Miri, every query would exceed its timeout.
 #[cfg(not(miri))]
 mod read_pool;
+#[cfg(all(unix, not(miri)))]
+#[path = "../common/signals.rs"]
+mod signals;
 mod tasks;
 #[cfg(not(miri))]
 #[path = "../common/waiting.rs"]

@@ -7,7 +7,8 @@ import unittest
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-FILES = ("scripts/check-abi.sh", "scripts/common.sh", "scripts/compare_abi.py", "scripts/has-commit.sh", "include/queuecore.h", "tests/abi.txt")
+FILES = ("scripts/check-abi.sh", "scripts/common.sh", "scripts/compare_abi.py", "scripts/has-commit.sh", "tests/abi.txt")
+HEADERS = ("include/queuecore.h", "include/queuecore/read_pool_scheduler.hpp")
 FUNCTION = "qc_status qc_history_clear(qc_history *history);"
 CONSTANT = "#define QC_NO_TIME INT64_MIN"
 BREAKS = {"a removed function": (FUNCTION, ""), "a changed constant": (CONSTANT, "#define QC_NO_TIME 0")}
@@ -18,8 +19,8 @@ class CheckAbiTest(unittest.TestCase):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         self.repository = Path(directory.name)
-        for name in FILES:
-            (self.repository / name).parent.mkdir(exist_ok=True)
+        for name in FILES + HEADERS:
+            (self.repository / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(TOP / name, self.repository / name)
         release = """git init --quiet; git add .; git -c user.name=test -c user.email= -c commit.gpgsign=false commit --quiet -m release
             mkdir tests/upgrade; echo "0.5.0 $(git rev-parse HEAD)" >tests/upgrade/releases.txt"""

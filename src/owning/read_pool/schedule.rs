@@ -1,6 +1,6 @@
 //! Decides which read of a pool runs next. It has no threads and no clock, and never drops a read.
 //!
-//! Reads start in FIFO order, with these exceptions. `include/queuecore/read_pool_schedule.hpp` has the same rules.
+//! Reads start in FIFO order, with these exceptions.
 //! 1. A queue whose reads keep failing backs off, for up to a second.
 //! 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
 //!    down, and each failure shrinks a queue's next page. A failed retry may be the fault of its queue, so it does not
@@ -10,7 +10,9 @@
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
 //! 5. A read goes to the idle worker with the fewest strikes. Each failure adds a strike, up to two. A worker that has just
 //!    failed lets others with as many strikes go first, so that they take turns when all connections have failed. A success
-//!    clears the strikes of every worker, except other workers whose queries have hung; `forgive` says when it clears those too.
+//!    clears the strikes of every worker, except those that are *suspected* because a query has recently hung on them.
+//!    Suspicion ends by itself, so that a repaired connection comes back into use, but lasts long enough to make each
+//!    further hang cheap.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -22,6 +24,12 @@ const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_WORKER_BACKOFF: Duration = Duration::from_millis(100);
 /// A query has hung if it times out, or fails after this long, as with a statement timeout. Quicker failures cost little.
 const SHORTEST_HANG: Duration = Duration::from_millis(100);
+/// A worker is suspected for this many times the length of its hang. A connection that always hangs then costs a lone
+/// backlog about a twentieth of its time.
+const SUSPICION_FACTOR: u32 = 20;
+/// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog of ordinary
+/// length meets no third one, however slow the other connections are.
+const SUSPICION_READS: u64 = 1000;
 /// Two strikes tell a bad connection from one that had a transient error. With many more, a connection that hangs would
 /// look best after an outage, because it fails more slowly than the others.
 pub const MAX_STRIKES: usize = 2;
@@ -84,8 +92,12 @@ struct Worker {
     failures: u64,
     /// Unlike `failures`, these include retries, or a broken worker could attract them all.
     strikes: usize,
-    /// Whether one of its strikes is for a query that has hung.
-    has_hung: bool,
+    /// The queries that have hung on it since its last success, or since the whole store has stalled.
+    hangs: usize,
+    /// The pool's number of successes at its last hang.
+    hung_after: Option<u64>,
+    /// The earliest end of its suspicion. It is set when a hung query returns.
+    suspected_until: Option<Instant>,
     /// Set while it runs callbacks or pauses, until it asks for a read again. It counts as idle up to this time.
     expected_by: Option<Instant>,
 }
@@ -95,8 +107,7 @@ pub struct Schedule<R> {
     queues: BTreeMap<ReaderId, QueueState>,
     workers: Vec<Worker>,
     added: u64,
-    /// The queries that have hung since any has succeeded.
-    hangs: usize,
+    successes: u64,
     timeouts: u64,
     failures: u64,
 }
@@ -108,7 +119,7 @@ impl<R> Schedule<R> {
             queues: BTreeMap::new(),
             workers: vec![Worker::default(); workers],
             added: 0,
-            hangs: 0,
+            successes: 0,
             timeouts: 0,
             failures: 0,
         }
@@ -165,14 +176,23 @@ impl<R> Schedule<R> {
         self.workers[worker].expected_by = Some(now + CALLBACK_GRACE);
     }
 
-    /// Clears strikes after a success, and returns whether there were any. As many hangs in a row as there are workers
-    /// suggest that the store has stalled, and say nothing about the connections.
-    pub fn forgive(&mut self) -> bool {
-        let has_stalled = take(&mut self.hangs) >= self.workers.len();
+    /// Clears strikes after a success, and returns whether there were any. If every worker has hung since the
+    /// previous success, the store has probably stalled, which says nothing about the connections.
+    pub fn forgive(&mut self, now: Instant) -> bool {
+        let has_stalled = self.workers.iter().all(|worker| worker.hung_after == Some(self.successes));
+        self.successes += 1;
         let mut cleared = 0;
-        for worker in self.workers.iter_mut().filter(|worker| has_stalled || !worker.has_hung) {
-            worker.has_hung = false;
-            cleared += take(&mut worker.strikes);
+        for worker in &mut self.workers {
+            if has_stalled {
+                worker.hangs = 0;
+            }
+            let is_recent = worker.job.is_some_and(|job| job.is_overdue)
+                || worker.suspected_until > Some(now)
+                || (worker.hangs > 1
+                    && worker.hung_after.is_some_and(|then| self.successes < then + SUSPICION_READS));
+            if worker.hangs == 0 || !is_recent {
+                cleared += take(&mut worker.strikes);
+            }
         }
         cleared > 0
     }
@@ -190,6 +210,10 @@ impl<R> Schedule<R> {
     pub fn finish(&mut self, worker: usize, has_succeeded: bool, now: Instant) -> Duration {
         let is_slow = self.workers[worker].job.is_some_and(|job| now >= job.started + SHORTEST_HANG);
         self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed }, is_slow);
+        if let Some(job) = self.workers[worker].job.filter(|job| job.is_overdue || is_slow && !has_succeeded)
+        {
+            self.workers[worker].suspected_until = Some(now + (now - job.started) * SUSPICION_FACTOR);
+        }
         let can_take_over =
             |other: &Worker| other.failures == 0 && other.job.is_none_or(|job| !job.is_overdue);
         let pause = match self.workers[worker].job.take() {
@@ -261,9 +285,14 @@ impl<R> Schedule<R> {
         let worker = &mut self.workers[worker];
         let Some(job) = worker.job.as_mut().filter(|job| !job.is_overdue) else { return };
         job.is_overdue = outcome == Outcome::TimedOut;
-        worker.strikes = if outcome == Outcome::Succeeded { 0 } else { MAX_STRIKES.min(worker.strikes + 1) };
-        worker.has_hung = outcome != Outcome::Succeeded && (worker.has_hung || is_slow);
-        self.hangs += usize::from(outcome != Outcome::Succeeded && is_slow);
+        (worker.strikes, worker.hangs) = match outcome {
+            Outcome::Succeeded => (0, 0),
+            // Hangs count again although they were forgiven, or one error on another connection would invite a third.
+            _ => (MAX_STRIKES.min(worker.strikes.max(worker.hangs) + 1), worker.hangs + usize::from(is_slow)),
+        };
+        if outcome != Outcome::Succeeded && is_slow {
+            worker.hung_after = Some(self.successes);
+        }
         if let Some(queue) = self.queues.get_mut(&job.request.reader) {
             queue.failures = if outcome == Outcome::Succeeded { 0 } else { queue.failures + 1 };
         }

@@ -4,6 +4,8 @@ use super::Stats;
 use super::schedule::{ReaderId, Request, Schedule};
 use crate::random::{Random, rounds, sampled};
 use std::cmp::Ordering::{Equal, Greater, Less};
+use std::collections::BTreeSet;
+use std::mem::take;
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -29,6 +31,7 @@ struct Query {
     is_overdue: bool,
     started: u64,
     is_slow: bool,
+    returned: Option<u64>,
 }
 
 #[derive(Default)]
@@ -68,7 +71,7 @@ impl Model {
     fn allows(&self, queue: u64) -> bool {
         let retries = self.count(|query| query.follows != Success && !query.is_overdue);
         let has_retry_share = retries == 0 || 2 * (retries + 1) <= self.workers;
-        let queues = std::collections::BTreeSet::from_iter(self.running.iter().map(|query| query.read.queue));
+        let queues = BTreeSet::from_iter(self.running.iter().map(|query| query.read.queue));
         let usable = self.workers - self.count(|query| query.is_overdue);
         let has_spare_worker = queues.len() == self.running.len() && usable > 1;
         (self.last_outcome(queue) == Success || has_retry_share)
@@ -76,15 +79,22 @@ impl Model {
     }
 
     fn strikes(&self, worker: usize) -> usize {
-        let (mut strikes, mut has_hung, mut all_hangs) = (0, false, 0);
+        let (mut strikes, mut own_hangs, mut hung_workers) = (0, Vec::<&Query>::new(), BTreeSet::new());
         for (query, outcome) in &self.log {
             let hangs = *outcome != Success && (query.is_overdue || query.is_slow);
-            if *outcome == Success && (query.worker == worker || !has_hung || all_hangs >= self.workers) {
-                (strikes, has_hung) = (0, false);
-            } else if *outcome != Success && query.worker == worker {
-                (strikes, has_hung) = (strikes + 1, has_hung || hangs);
+            if let (Success, Some(now)) = (outcome, query.returned) {
+                if take(&mut hung_workers).len() == self.workers || query.worker == worker {
+                    own_hangs.clear();
+                }
+                // No run has 1,000 successes, so a second hang is never forgotten.
+                let is_recent =
+                    |hang: &&Query| hang.returned.is_none_or(|end| now < end + 20 * (end - hang.started));
+                strikes *= usize::from(own_hangs.len() > 1 || own_hangs.iter().any(is_recent));
+            } else if query.worker == worker {
+                strikes = strikes.max(own_hangs.len()) + 1;
+                own_hangs.extend(hangs.then_some(query));
             }
-            all_hangs = if *outcome == Success { 0 } else { all_hangs + usize::from(hangs) };
+            hung_workers.extend(hangs.then_some(query.worker));
         }
         strikes.min(2)
     }
@@ -106,15 +116,25 @@ impl Model {
         let next = self.waiting.iter().position(|read| read.due <= now && self.allows(read.queue))?;
         let read = self.waiting.remove(next);
         let follows = self.last_outcome(read.queue);
-        self.running.push(Query { read, worker, follows, is_overdue: false, started: now, is_slow: false });
+        self.running.push(Query {
+            read,
+            worker,
+            follows,
+            is_overdue: false,
+            started: now,
+            is_slow: false,
+            returned: None,
+        });
         Some(read.number)
     }
 
     fn finish(&mut self, index: usize, has_succeeded: bool, now: u64) -> Duration {
         let mut query = self.running.remove(index);
         query.is_slow = now - query.started >= 100;
-        if !query.is_overdue {
-            self.log.push((query, if has_succeeded { Success } else { Failure }));
+        query.returned = Some(now);
+        match self.log.iter_mut().find(|(logged, _)| logged.read.number == query.read.number) {
+            Some((overdue, _)) => *overdue = query,
+            None => self.log.push((query, if has_succeeded { Success } else { Failure })),
         }
         let failures = |worker| {
             self.since_success(move |other| other.worker == worker)
@@ -171,7 +191,7 @@ fn run(seed: u64) {
                     "seed {seed}"
                 );
                 if has_succeeded && is_in_time {
-                    schedule.forgive();
+                    schedule.forgive(at(now));
                 }
             }
             Some(index) if !model.running[index].is_overdue => {

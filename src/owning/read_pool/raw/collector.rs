@@ -13,13 +13,13 @@
 //! pool's thread is about to invoke that callback. The group cannot invoke it, because the broker may hold a lock that
 //! the callback takes.
 
-use super::{Query, ReaderId, Slot, State, Workers};
+use super::{Query, Reader, Slot, State, Workers};
 use crate::cursor::Store;
 use crate::error::Result;
 use crate::group::{Group, QueueId};
 use crate::memory::{Heap, Shared};
 use crate::owning::mailbox::Mailbox;
-use crate::sync::{Mutex, next_number};
+use crate::sync::Mutex;
 
 /// Enough to deliver a default page in pulls of about a dozen messages.
 const CALLS_PER_PAGE: usize = 16;
@@ -43,11 +43,11 @@ impl Collector {
     pub fn new_slot<Q>(
         &self,
         queue: QueueId,
-        workers: Shared<Workers<usize>>,
+        workers: &Shared<Workers<usize>>,
         query: Q,
     ) -> Result<Shared<Slot<Q>>> {
-        let (mailbox, reader) = (self.mailbox.clone(), ReaderId(next_number()));
-        let slot = Slot { query, workers, mailbox, reader, queue, state: Mutex::new(State::Idle) };
+        let (mailbox, reader) = (self.mailbox.clone(), Reader::new(workers));
+        let slot = Slot { query, mailbox, reader, queue, state: Mutex::new(State::Idle) };
         Shared::new(slot, &Heap::default())
     }
 
@@ -91,7 +91,7 @@ impl Collector {
             // If the queue was removed, it has already freed its page.
             let Some(slot) = group.store(queue).ok().and_then(slot_of) else { continue };
             self.calls_left += CALLS_PER_PAGE;
-            self.last_pool = Some(slot.workers.clone());
+            self.last_pool = Some(slot.reader.workers.clone());
             let result = slot.take_result();
             group.complete_read(queue, result.as_deref().map_err(|error| *error))?;
         }

@@ -89,7 +89,7 @@ impl Broker {
 
     fn start_read(&mut self) -> (QueueId, Shared<Slot<Frees>>) {
         let queue = self.group.add_queue(Queue(None), QueueOptions::default()).expect("memory");
-        let slot = self.collector.new_slot(queue, self.workers.clone(), self.frees.clone()).expect("memory");
+        let slot = self.collector.new_slot(queue, &self.workers, self.frees.clone()).expect("memory");
         self.group.store_mut(queue).expect("a queue").0 = Some(slot.clone());
         self.group.open(queue, 1, 1).expect("memory");
         assert_eq!(self.group.pull(queue, 1, |_| {}), Ok(0));

@@ -17,8 +17,8 @@ mod loom_models;
 
 pub use collector::Collector;
 
+use super::Reader;
 use super::read::{Answer, Read, Reply};
-use super::schedule::{ReaderId, Request};
 use super::workers::Workers;
 use crate::cursor::Message;
 use crate::error::{Error, Result};
@@ -31,8 +31,7 @@ use std::mem::replace;
 // The reasons of `Error::ReadFailed`.
 const TIMED_OUT: &str = "the store's query exceeded the read pool's timeout, and a later pull will retry it; if \
                          this persists, check the store, raise the timeout, or set cancel to end hung queries";
-const POOL_DESTROYED: &str =
-    "the queue's read pool was destroyed; to read again, recreate the queue with another pool";
+const POOL_DESTROYED: &str = "the queue's read pool was destroyed, or was created before a fork; to read again, recreate the queue with another pool";
 
 /// What a worker needs to read the pages of one queue.
 pub trait Query: Send + Sync + 'static {
@@ -52,9 +51,8 @@ pub trait Rows: Send + 'static {
 pub struct Slot<Q> {
     pub query: Q,
     /// A worker's connection is its index.
-    workers: Shared<Workers<usize>>,
+    reader: Reader<usize>,
     mailbox: Shared<Mailbox<QueueId>>,
-    reader: ReaderId,
     queue: QueueId,
     state: Mutex<State>,
 }
@@ -75,8 +73,10 @@ impl<Q: Query> Slot<Q> {
             let has_succeeded = for_worker.query.run(*worker, &mut page);
             Answer { has_succeeded, rows: Box::new(page) }
         };
-        let request = Request { reader: slot.reader, queue: slot.queue.to_bits() };
-        slot.workers.submit(request, Read { query: Box::new(query), reply: Box::new(slot.clone()) });
+        slot.reader.submit_read(
+            slot.queue.to_bits(),
+            Read { query: Box::new(query), reply: Box::new(slot.clone()) },
+        );
     }
 
     /// Whether a read was submitted, and the group has not collected its result yet.
@@ -87,7 +87,7 @@ impl<Q: Query> Slot<Q> {
     /// Detaches a queue that is being removed. Returns the messages of an uncollected page, which the caller frees.
     pub fn close(&self) -> Vec<Message> {
         let state = replace(&mut *lock(&self.state), State::Closed);
-        self.workers.remove_reader(self.reader);
+        self.reader.discard_waiting();
         if let State::Finished(Ok(messages)) = state { messages } else { Vec::new() }
     }
 

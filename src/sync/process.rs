@@ -1,0 +1,55 @@
+//! Keeps the library's threads out of the way of the process's signals and forks.
+
+use super::{Ordering::Relaxed, Tally};
+
+/// The threads that `spawn` starts inherit a mask that blocks the asynchronous signals, so they can never receive one
+/// that the broker expects in `sigwait`, a `signalfd` or an interrupted `poll`.
+#[cfg(all(unix, not(miri)))]
+pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
+    use libc::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGPROF, SIGSEGV, SIGSYS, SIGTRAP};
+    // SAFETY: a signal set may be zeroed, and each is initialized before it is read.
+    unsafe {
+        let (mut blocked, mut previous) = std::mem::zeroed();
+        libc::sigfillset(&mut blocked);
+        // Crash handlers and profilers need these.
+        for signal in [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGPROF, SIGSEGV, SIGSYS, SIGTRAP] {
+            libc::sigdelset(&mut blocked, signal);
+        }
+        libc::pthread_sigmask(libc::SIG_BLOCK, &blocked, &mut previous);
+        let thread = spawn();
+        libc::pthread_sigmask(libc::SIG_SETMASK, &previous, std::ptr::null_mut());
+        thread
+    }
+}
+
+#[cfg(not(all(unix, not(miri))))]
+pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
+    spawn()
+}
+
+/// Increases in the child of each fork, while that has only one thread. Unlike a process ID, it needs no system call,
+/// and differs from the parent's even in a new PID namespace.
+static FORKS: Tally = Tally::new(0);
+
+/// Identifies the process that has created an object.
+#[derive(Clone, Copy)]
+pub(crate) struct Process(usize);
+
+impl Process {
+    pub fn current() -> Process {
+        #[cfg(all(unix, not(miri)))]
+        {
+            extern "C" fn count_fork() {
+                FORKS.fetch_add(1, Relaxed);
+            }
+            static HANDLER: std::sync::Once = std::sync::Once::new();
+            // SAFETY: the handler only changes an atomic. The C library removes it if this library is unloaded.
+            HANDLER.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(count_fork)) });
+        }
+        Process(FORKS.load(Relaxed))
+    }
+
+    pub fn is_current(self) -> bool {
+        self.0 == FORKS.load(Relaxed)
+    }
+}
