@@ -52,7 +52,7 @@ impl Store for Queue {
     fn fetch(&mut self, _: &Fetch, _: &mut [Message]) -> std::result::Result<usize, i32> {
         Slot::submit(self.slot(), Page(Vec::new(), Frees::default()));
         // Takes the read out of the schedule, as a worker would, so that stopping the pool does not answer it too.
-        self.slot().workers.forget_waiting_reads();
+        self.slot().reader.workers.forget_waiting_reads();
         Ok(FETCH_STARTED)
     }
 
