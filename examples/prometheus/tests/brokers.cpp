@@ -196,7 +196,7 @@ TEST_CASE("queues_that_stop_at_missing_messages") {
             CHECK_EQUAL(broker.first_group().missing_messages(), 100);
             const qc_cursor_stats stats = queue.stats();
             for (Count sequence = stats.first_stored; sequence <= stats.last_stored; ++sequence) {
-                broker.first_group().remove_message(queue.id(), sequence);
+                CHECK_EQUAL(broker.first_group().remove_message(queue.id(), sequence), 0);
             }
         });
     });
