@@ -179,7 +179,7 @@ unsafe fn call_and_publish<O: Opaque>(
 /// Finds an object that all threads may use at the same time.
 ///
 /// # Safety
-/// See `find`. The reference ends before any code of the host runs, which may destroy the object.
+/// See `find`. The reference ends before any of the broker's code runs that may destroy the object.
 #[inline(always)]
 pub(super) unsafe fn shared<'a, O: Opaque<Value: Sync>>(
     argument: &'static str,

@@ -80,7 +80,7 @@ pub extern "C" fn qc_scheduler_start(
 /// Fails all waiting, running and future queries, and waits for the threads unless it runs on one of them.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_scheduler_stop(pool: *mut qc_read_pool) -> qc_status {
-    // SAFETY: the header requires each pointer to be valid or NULL.
+    // SAFETY: the `ReadPool` owns the pool, and the broker's code must not destroy that object during its own method.
     call(|| Ok(unsafe { shared("pool", pool) }?.threads.stop()))
 }
 

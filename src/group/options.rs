@@ -38,8 +38,8 @@ impl QueueOptions {
         QueueOptions { page_messages: Some(page_messages), ..self }
     }
 
-    /// Sets the maximum size of one store read in bytes, although a read always has room for one message. It is capped
-    /// at 2^40, and defaults to 1 MiB. Under memory pressure, the group may read smaller pages.
+    /// Sets the maximum size of one store read in bytes, although a read always has room for one message, even with 0.
+    /// It is capped at 2^40, and defaults to 1 MiB. Under memory pressure, the group may read smaller pages.
     pub fn with_page_bytes(self, page_bytes: u64) -> QueueOptions {
         QueueOptions { page_bytes: Some(page_bytes), ..self }
     }

@@ -2,9 +2,9 @@
 //!
 //! # Invariant
 //! Each address has one owner. The raw group has it from the push that caches it, or the read that returns it, until it passes it
-//! to `Store::discard` or returns it from `ack`. It forgets an unsent message in flight without either, so the owning
-//! group acknowledges or requeues such a message before it removes that, its queue or the whole group. No address is 0,
-//! not even for a body of size 0, so that value can stand for a released body.
+//! to `Store::discard` or returns it from `ack` or `remove_message`. It forgets the unsent messages in flight of a removed
+//! queue without either, so the owning group requeues those before it removes their queue or the whole group. No address
+//! is 0, not even for a body of size 0, so that value can stand for a released body.
 
 use crate::error::{Error, Result};
 use crate::memory::Heap;

@@ -25,11 +25,14 @@ bool is_blocked(int signal) {
     return sigismember(&blocked, signal) == 1;
 }
 
+bool is_child = false;
+
 // The child ends with exit(), which destroys the static objects.
 template <typename Work>
 void run_in_child(const Work& work) {
     const pid_t child = fork();
     if (child == 0) {
+        is_child = true;
         alarm(30);
         work();
         std::exit(0);
@@ -127,8 +130,8 @@ void a_child_destroys_a_pool_of_the_c_api() {
 
 } // namespace
 
-// The children inherit allocations that only their parent's threads refer to.
-extern "C" const char* __asan_default_options() { return "detect_leaks=0"; } // NOLINT(bugprone-reserved-identifier)
+// A child inherits allocations that only its parent's threads refer to.
+extern "C" int __lsan_is_turned_off() { return static_cast<int>(is_child); } // NOLINT(bugprone-reserved-identifier)
 
 int main() {
     a_signal_that_is_blocked_after_the_pool_has_started_reaches_sigwait();

@@ -231,6 +231,25 @@ void a_connection_that_has_hung_once_comes_back_into_use() {
     host.run_until([&] { return is_back.load(); });
 }
 
+// Its failures are too quick to count as hangs.
+void a_connection_that_always_fails_after_a_while_takes_little_of_the_time() {
+    std::atomic<std::size_t> bad_worker{SIZE_MAX};
+    std::atomic<int> failures{0};
+    const ReadPool pool(2, never);
+    PoolHost host;
+    const auto query = [&](Page& page, std::size_t worker) {
+        if (bad_worker == SIZE_MAX) bad_worker = worker;
+        if (worker != bad_worker) return fill(page);
+        std::this_thread::sleep_for(10ms);
+        failures += 1;
+        fail(page, worker);
+    };
+    const auto start = Clock::now();
+    host.add(pool, query, 1'000'000'000);
+    host.run_until([&] { return failures >= 3; });
+    CHECK_AT_MOST(2 * 20 * 10, (Clock::now() - start) / 1ms); // a slow machine only takes longer
+}
+
 void a_stall_of_the_whole_store_leaves_no_connection_idle() {
     std::atomic<int> queries{0};
     std::array<std::atomic<int>, 2> successes{};
@@ -252,7 +271,10 @@ void a_worker_whose_strike_is_cleared_gets_its_wake_up() {
     std::atomic<int> queries{0};
     const ReadPool pool(6, never);
     PoolHost host;
-    const auto query = [&](Page& page, std::size_t worker) { (++queries <= 4 ? fail_slowly : queries == 5 ? fail : fill)(page, worker); };
+    const auto query = [&](Page& page, std::size_t worker) {
+        if (++queries == 6) std::this_thread::sleep_for(100ms); // outlasts the suspicion of the quick failure
+        (queries <= 4 ? fail_slowly : queries == 5 ? fail : fill)(page, worker);
+    };
     const auto first = host.add(pool, query, 1);
     host.run_until([&] { return first->delivered == 1; });
     host.add(pool, gate.query());
@@ -323,6 +345,23 @@ void a_query_may_stop_its_pool() {
     host.run_until([&] { return queue->errors[QC_ERR_STOPPED] > 0; });
 }
 
+void a_hook_that_stops_its_pool_is_not_called_in_a_busy_loop() {
+    Gate gate;
+    std::atomic<int> cancellations{0};
+    ReadPool pool(2, 100ms, [&](std::size_t /*worker*/) {
+        gate.wait_for_query();
+        cancellations += 1;
+        pool.stop();
+    });
+    PoolHost host;
+    const auto start = Clock::now();
+    for (int i = 0; i < 2; ++i) host.add(pool, gate.query());
+    wait_until([&] { return cancellations >= 4; });
+    CHECK_AT_MOST(100 + 100, (Clock::now() - start) / 1ms);
+    gate.is_open = true;
+    pool.stop();
+}
+
 void a_misused_page_loses_no_message() {
     const ReadPool pool(1, never);
     PoolHost host;
@@ -358,6 +397,7 @@ int main() {
     a_connection_stays_in_use_unless_it_hangs(false);
     a_connection_stays_in_use_unless_it_hangs(true);
     a_connection_that_has_hung_once_comes_back_into_use();
+    a_connection_that_always_fails_after_a_while_takes_little_of_the_time();
     a_stall_of_the_whole_store_leaves_no_connection_idle();
     a_worker_whose_strike_is_cleared_gets_its_wake_up();
     a_worker_that_has_hung_is_used_while_the_other_is_blocked(false);
@@ -365,6 +405,7 @@ int main() {
     removed_queues_cause_no_query();
     shutdown_loses_no_message();
     a_query_may_stop_its_pool();
+    a_hook_that_stops_its_pool_is_not_called_in_a_busy_loop();
     a_misused_page_loses_no_message();
     CHECK_EQUAL(Body::alive, 0);
 }

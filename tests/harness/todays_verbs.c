@@ -1,4 +1,4 @@
-// Gives a 0.2 library the signatures of today's qc_group_ack() and qc_group_remove_message(). loadable_library in
+// Gives an older library the signatures of today's qc_group_ack() and qc_group_remove_message(). loadable_library in
 // scripts/common.sh links this in front of such a library, so that today's programs can use it as a baseline.
 #define _GNU_SOURCE // NOLINT(bugprone-reserved-identifier): for RTLD_NEXT
 #include <queuecore.h>

@@ -13,8 +13,8 @@ use crate::group::Group;
 ///
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
 /// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or
-/// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so only its row may be deleted
-/// later.
+/// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so in that case you may delete its
+/// row after the call.
 ///
 /// If the message is in flight and its body is still yours, the call writes its qc_message.user to *user, so free that
 /// body when the consumer is done. Otherwise it writes 0, and a sent body goes to qc_store.discard like a cached one.

@@ -100,15 +100,22 @@ fn reads_that_a_worker_refuses_after_a_hang_reach_the_others() {
                 .submit(Request { reader: ReaderId(queue), queue }, Read { query, reply: Box::new(reply) });
             replies
         };
-        let hang = |has_hung: &mut bool| {
-            let tick = TICK.replace(Duration::from_secs(1));
+        let take = |time| {
+            let tick = TICK.replace(time);
             now();
             TICK.set(tick);
+        };
+        let hang = move |has_hung: &mut bool| {
+            take(Duration::from_secs(1));
             std::mem::replace(has_hung, true)
+        };
+        let succeed = move |_: &mut bool| {
+            take(Duration::from_millis(5)); // outlasts the suspicion of the quick failure
+            true
         };
         _ = submit(1, Box::new(hang)).recv();
         _ = submit(2, Box::new(|_| false)).recv();
-        _ = submit(3, Box::new(|_| true)).recv();
+        _ = submit(3, Box::new(succeed)).recv();
         let (open, gate) = channel();
         let blocked = submit(4, Box::new(move |_| gate.recv().is_ok()));
         _ = submit(5, Box::new(move |_| open.send(()).is_ok())).recv();

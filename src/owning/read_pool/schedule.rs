@@ -10,9 +10,9 @@
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
 //! 5. A read goes to the idle worker with the fewest strikes. Each failure adds a strike, up to two. A worker that has just
 //!    failed lets others with as many strikes go first, so that they take turns when all connections have failed. A success
-//!    clears the strikes of every worker, except those that are *suspected* because a query has recently hung on them.
+//!    clears the strikes of every worker, except those that are *suspected* because a query has recently failed on them.
 //!    Suspicion ends by itself, so that a repaired connection comes back into use, but lasts long enough to make each
-//!    further hang cheap.
+//!    further failure cheap.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -24,8 +24,8 @@ const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_WORKER_BACKOFF: Duration = Duration::from_millis(100);
 /// A query has hung if it times out, or fails after this long, as with a statement timeout. Quicker failures cost little.
 const SHORTEST_HANG: Duration = Duration::from_millis(100);
-/// A worker is suspected for this many times the length of its hang. A connection that always hangs then costs a lone
-/// backlog about a twentieth of its time.
+/// A worker is suspected for this many times the length of its failed query. A connection that always fails then costs a
+/// lone backlog about a twentieth of its time.
 const SUSPICION_FACTOR: u32 = 20;
 /// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog of ordinary
 /// length meets no third one, however slow the other connections are.
@@ -96,7 +96,7 @@ struct Worker {
     hangs: usize,
     /// The pool's number of successes at its last hang.
     hung_after: Option<u64>,
-    /// The earliest end of its suspicion. It is set when a hung query returns.
+    /// The earliest end of its suspicion. It is set when a failed query returns.
     suspected_until: Option<Instant>,
     /// Set while it runs callbacks or pauses, until it asks for a read again. It counts as idle up to this time.
     expected_by: Option<Instant>,
@@ -184,13 +184,13 @@ impl<R> Schedule<R> {
         let mut cleared = 0;
         for worker in &mut self.workers {
             if has_stalled {
-                worker.hangs = 0;
+                (worker.hangs, worker.suspected_until) = (0, None);
             }
-            let is_recent = worker.job.is_some_and(|job| job.is_overdue)
+            let is_suspected = worker.job.is_some_and(|job| job.is_overdue)
                 || worker.suspected_until > Some(now)
                 || (worker.hangs > 1
                     && worker.hung_after.is_some_and(|then| self.successes < then + SUSPICION_READS));
-            if worker.hangs == 0 || !is_recent {
+            if has_stalled || !is_suspected {
                 cleared += take(&mut worker.strikes);
             }
         }
@@ -210,10 +210,9 @@ impl<R> Schedule<R> {
     pub fn finish(&mut self, worker: usize, has_succeeded: bool, now: Instant) -> Duration {
         let is_slow = self.workers[worker].job.is_some_and(|job| now >= job.started + SHORTEST_HANG);
         self.record(worker, if has_succeeded { Outcome::Succeeded } else { Outcome::Failed }, is_slow);
-        if let Some(job) = self.workers[worker].job.filter(|job| job.is_overdue || is_slow && !has_succeeded)
-        {
-            self.workers[worker].suspected_until = Some(now + (now - job.started) * SUSPICION_FACTOR);
-        }
+        let Worker { job, strikes, suspected_until, .. } = &mut self.workers[worker];
+        let until = job.map(|job| now + (now - job.started) * SUSPICION_FACTOR);
+        *suspected_until = until.max(*suspected_until).filter(|_| *strikes > 0);
         let can_take_over =
             |other: &Worker| other.failures == 0 && other.job.is_none_or(|job| !job.is_overdue);
         let pause = match self.workers[worker].job.take() {

@@ -79,22 +79,25 @@ impl Model {
     }
 
     fn strikes(&self, worker: usize) -> usize {
-        let (mut strikes, mut own_hangs, mut hung_workers) = (0, Vec::<&Query>::new(), BTreeSet::new());
+        let (mut strikes, mut failed, mut hung_workers) = (0, Vec::<&Query>::new(), BTreeSet::new());
+        let has_hung = |query: &Query| query.is_overdue || query.is_slow;
         for (query, outcome) in &self.log {
-            let hangs = *outcome != Success && (query.is_overdue || query.is_slow);
+            let hangs = failed.iter().filter(|query| has_hung(query)).count();
             if let (Success, Some(now)) = (outcome, query.returned) {
+                let is_recent =
+                    |query: &&Query| query.returned.is_none_or(|end| now < end + 20 * (end - query.started));
                 if take(&mut hung_workers).len() == self.workers || query.worker == worker {
-                    own_hangs.clear();
+                    (strikes, failed) = (0, Vec::new());
                 }
                 // No run has 1,000 successes, so a second hang is never forgotten.
-                let is_recent =
-                    |hang: &&Query| hang.returned.is_none_or(|end| now < end + 20 * (end - hang.started));
-                strikes *= usize::from(own_hangs.len() > 1 || own_hangs.iter().any(is_recent));
-            } else if query.worker == worker {
-                strikes = strikes.max(own_hangs.len()) + 1;
-                own_hangs.extend(hangs.then_some(query));
+                strikes *= usize::from(hangs > 1 || failed.iter().any(is_recent));
+            } else {
+                hung_workers.extend(has_hung(query).then_some(query.worker));
+                if query.worker == worker {
+                    strikes = strikes.max(hangs) + 1;
+                    failed.push(query);
+                }
             }
-            hung_workers.extend(hangs.then_some(query.worker));
         }
         strikes.min(2)
     }
