@@ -73,7 +73,8 @@ def doxygen_entries(site: Path) -> Iterator[tuple[str, str]]:
 
 def header_comments_appear_intact_at_their_declarations(site: Path) -> Problems:
     entries = list(doxygen_entries(site))
-    comments = [(header, *found) for header in REPOSITORY.glob("include/**/*.h*") for found in public_comments(header)]
+    headers = [header for header in REPOSITORY.glob("include/**/*.h*") if "This header is internal" not in read(header)]
+    comments = [(header, *found) for header in headers for found in public_comments(header)]
     if len(comments) < 300:
         yield f"only {len(comments)} comments were found in the headers"
     for header, name, comment in comments:

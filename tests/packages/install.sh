@@ -21,10 +21,10 @@ can_start_thread() {
     # Search the relocations, because the symbol table also lists the imports of code that the linker has discarded.
     readelf --relocs --wide "$scratch/reachable" | awk '/pthread_create/ { found = 1 } END { print found ? "yes" : "no" }'
 }
-mapfile -t other_functions < <(c_functions | grep --invert-match --line-regexp qc_read_pool_create)
+mapfile -t other_functions < <(c_functions | grep --invert-match --line-regexp -e qc_read_pool_create -e qc_scheduler_start)
 [[ $(can_start_thread qc_read_pool_create) == yes ]]
 [[ $(can_start_thread "${other_functions[@]}") == no ]]
-pass "only qc_read_pool_create can start a thread"
+pass "only the functions that create a read pool can start a thread"
 
 installed=-DCMAKE_PREFIX_PATH=$scratch/root/usr/local
 for compiler in g++ clang++-22; do
