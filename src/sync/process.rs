@@ -27,29 +27,18 @@ pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
     spawn()
 }
 
-/// Increases in the child of each fork, while that has only one thread. Unlike a process ID, it needs no system call,
-/// and differs from the parent's even in a new PID namespace.
-static FORKS: Tally = Tally::new(0);
-
-/// Identifies the process that has created an object.
-#[derive(Clone, Copy)]
-pub(crate) struct Process(usize);
-
-impl Process {
-    pub fn current() -> Process {
-        #[cfg(all(unix, not(miri)))]
-        {
-            extern "C" fn count_fork() {
-                FORKS.fetch_add(1, Relaxed);
-            }
-            static HANDLER: std::sync::Once = std::sync::Once::new();
-            // SAFETY: the handler only changes an atomic. The C library removes it if this library is unloaded.
-            HANDLER.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(count_fork)) });
+/// Returns a number that increases in the child of each fork after the first call. Unlike a process ID, it needs no system
+/// call, and differs from the parent's even in a new PID namespace.
+pub(crate) fn forks() -> usize {
+    static FORKS: Tally = Tally::new(0);
+    #[cfg(all(unix, not(miri)))]
+    {
+        extern "C" fn count_fork() {
+            FORKS.fetch_add(1, Relaxed); // the child has only one thread so far
         }
-        Process(FORKS.load(Relaxed))
+        static HANDLER: std::sync::Once = std::sync::Once::new();
+        // SAFETY: the handler only changes an atomic. The C library removes it if this library is unloaded.
+        HANDLER.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(count_fork)) });
     }
-
-    pub fn is_current(self) -> bool {
-        self.0 == FORKS.load(Relaxed)
-    }
+    FORKS.load(Relaxed)
 }

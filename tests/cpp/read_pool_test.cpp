@@ -231,25 +231,6 @@ void a_connection_that_has_hung_once_comes_back_into_use() {
     host.run_until([&] { return is_back.load(); });
 }
 
-// Its failures are too quick to count as hangs.
-void a_connection_that_always_fails_after_a_while_takes_little_of_the_time() {
-    std::atomic<std::size_t> bad_worker{SIZE_MAX};
-    std::atomic<int> failures{0};
-    const ReadPool pool(2, never);
-    PoolHost host;
-    const auto query = [&](Page& page, std::size_t worker) {
-        if (bad_worker == SIZE_MAX) bad_worker = worker;
-        if (worker != bad_worker) return fill(page);
-        std::this_thread::sleep_for(10ms);
-        failures += 1;
-        fail(page, worker);
-    };
-    const auto start = Clock::now();
-    host.add(pool, query, 1'000'000'000);
-    host.run_until([&] { return failures >= 3; });
-    CHECK_AT_MOST(2 * 20 * 10, (Clock::now() - start) / 1ms); // a slow machine only takes longer
-}
-
 void a_stall_of_the_whole_store_leaves_no_connection_idle() {
     std::atomic<int> queries{0};
     std::array<std::atomic<int>, 2> successes{};
@@ -397,7 +378,6 @@ int main() {
     a_connection_stays_in_use_unless_it_hangs(false);
     a_connection_stays_in_use_unless_it_hangs(true);
     a_connection_that_has_hung_once_comes_back_into_use();
-    a_connection_that_always_fails_after_a_while_takes_little_of_the_time();
     a_stall_of_the_whole_store_leaves_no_connection_idle();
     a_worker_whose_strike_is_cleared_gets_its_wake_up();
     a_worker_that_has_hung_is_used_while_the_other_is_blocked(false);

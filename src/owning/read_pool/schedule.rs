@@ -8,7 +8,7 @@
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-//! 5. A read goes to the idle worker with the fewest strikes. Each failure adds a strike, up to two. A worker that has just
+//! 5. A read goes to the idle worker with the fewest strikes. A failure adds one, and a hang more. A worker that has just
 //!    failed lets others with as many strikes go first, so that they take turns when all connections have failed. A success
 //!    clears the strikes of every worker, except those that are *suspected* because a query has recently failed on them.
 //!    Suspicion ends by itself, so that a repaired connection comes back into use, but lasts long enough to make each
@@ -30,9 +30,9 @@ const SUSPICION_FACTOR: u32 = 20;
 /// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog of ordinary
 /// length meets no third one, however slow the other connections are.
 const SUSPICION_READS: u64 = 1000;
-/// Two strikes tell a bad connection from one that had a transient error. With many more, a connection that hangs would
-/// look best after an outage, because it fails more slowly than the others.
-pub const MAX_STRIKES: usize = 2;
+/// A hang counts as this many strikes, so that a few transient errors on the other connections do not invite another. At
+/// this cap, workers take turns, so a suspected one takes over if the others are broken. Loom needs a smaller number.
+pub const MAX_STRIKES: usize = if cfg!(loom) { 2 } else { 5 };
 /// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
 const CALLBACK_GRACE: Duration = Duration::from_millis(20);
 
@@ -286,8 +286,8 @@ impl<R> Schedule<R> {
         job.is_overdue = outcome == Outcome::TimedOut;
         (worker.strikes, worker.hangs) = match outcome {
             Outcome::Succeeded => (0, 0),
-            // Hangs count again although they were forgiven, or one error on another connection would invite a third.
-            _ => (MAX_STRIKES.min(worker.strikes.max(worker.hangs) + 1), worker.hangs + usize::from(is_slow)),
+            _ if is_slow => (MAX_STRIKES, worker.hangs + 1),
+            _ => (MAX_STRIKES.min(worker.strikes + 1), worker.hangs),
         };
         if outcome != Outcome::Succeeded && is_slow {
             worker.hung_after = Some(self.successes);

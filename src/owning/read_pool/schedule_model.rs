@@ -94,12 +94,12 @@ impl Model {
             } else {
                 hung_workers.extend(has_hung(query).then_some(query.worker));
                 if query.worker == worker {
-                    strikes = strikes.max(hangs) + 1;
+                    strikes += if has_hung(query) { 5 } else { 1 };
                     failed.push(query);
                 }
             }
         }
-        strikes.min(2)
+        strikes.min(5)
     }
 
     fn start(&mut self, worker: usize, now: u64) -> Option<u64> {
