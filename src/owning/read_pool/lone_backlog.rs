@@ -53,7 +53,7 @@ fn a_repaired_connection_comes_back_into_use() {
 #[test]
 fn a_connection_that_always_hangs_costs_two_timeouts_per_backlog_and_little_time_in_a_long_run() {
     for workers in [2, 3, 8] {
-        for (read_ms, errors) in [(1, 0), (1, 10), (20, 10), (50, 10), (90, 10), (900, 0)] {
+        for (read_ms, errors) in [(1, 0), (900, 0), (1, 10), (50, 10), (90, 10), (150, 2)] {
             let case = format!("{workers} workers, reads of {read_ms} ms, {errors} % errors");
             assert!(drain(workers, 1000, read_ms, u64::MAX, 1000, errors).0 <= 2, "{case}");
             for (hang_ms, errors) in [(1000, errors), (90, 0)] {

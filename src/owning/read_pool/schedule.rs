@@ -30,8 +30,8 @@ const SUSPICION_FACTOR: u32 = 20;
 /// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog of ordinary
 /// length meets no third one, however slow the other connections are.
 const SUSPICION_READS: u64 = 1000;
-/// A hang counts as this many strikes, so that a few transient errors on the other connections do not invite another. At
-/// this cap, workers take turns, so a suspected one takes over if the others are broken. Loom needs a smaller number.
+/// A timeout or three hangs in a row reach this cap, so that a few transient errors on other connections do not invite
+/// another. At the cap, workers take turns, so a suspected one takes over if the others are broken. Loom needs fewer.
 pub const MAX_STRIKES: usize = if cfg!(loom) { 2 } else { 5 };
 /// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
 const CALLBACK_GRACE: Duration = Duration::from_millis(20);
@@ -286,7 +286,8 @@ impl<R> Schedule<R> {
         job.is_overdue = outcome == Outcome::TimedOut;
         (worker.strikes, worker.hangs) = match outcome {
             Outcome::Succeeded => (0, 0),
-            _ if is_slow => (MAX_STRIKES, worker.hangs + 1),
+            Outcome::TimedOut => (MAX_STRIKES, worker.hangs + 1),
+            _ if is_slow => (MAX_STRIKES.min(worker.strikes.max(2 * worker.hangs) + 2), worker.hangs + 1),
             _ => (MAX_STRIKES.min(worker.strikes + 1), worker.hangs),
         };
         if outcome != Outcome::Succeeded && is_slow {

@@ -94,7 +94,8 @@ impl Model {
             } else {
                 hung_workers.extend(has_hung(query).then_some(query.worker));
                 if query.worker == worker {
-                    strikes += if has_hung(query) { 5 } else { 1 };
+                    strikes = if has_hung(query) { strikes.max(2 * hangs) + 2 } else { strikes + 1 };
+                    strikes += 5 * usize::from(query.is_overdue);
                     failed.push(query);
                 }
             }
