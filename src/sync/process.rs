@@ -27,7 +27,7 @@ pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
     spawn()
 }
 
-/// Returns a number that increases in the child of each fork after the first call. Unlike a process ID, it needs no system
+/// Counts the forks that have led to this process since the first call. Unlike a process ID, the count needs no system
 /// call, and differs from the parent's even in a new PID namespace.
 pub(crate) fn forks() -> usize {
     static FORKS: Tally = Tally::new(0);

@@ -62,7 +62,7 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
 ///
 /// A queue never moves past messages that its store has provably left out of a page. It reads the gap again, and then
 /// fails a pull with QC_ERR_STORE about once per 100 ticks, until the rows reappear or you report them with
-/// qc_group_remove_message(). Call this instead once you know that the rows are gone for good, typically on an
+/// qc_group_remove_message(). Call this instead once you know that the rows are permanently lost, typically on an
 /// operator's command. A store that expires rows by itself needs the option qc_queue_options.store_expires_rows.
 ///
 /// The call covers only as many messages as qc_group_get_queue_missing_messages() reports now, and does nothing if that

@@ -8,7 +8,7 @@
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
 //! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
 //!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-//! 5. A read goes to the idle worker with the fewest strikes. A failure adds one, and a hang more. A worker that has just
+//! 5. A read goes to the idle worker with the fewest strikes. Each failure adds strikes; see `record`. A worker that has just
 //!    failed lets others with as many strikes go first, so that they take turns when all connections have failed. A success
 //!    clears the strikes of every worker, except those that are *suspected* because a query has recently failed on them.
 //!    Suspicion ends by itself, so that a repaired connection comes back into use, but lasts long enough to make each
@@ -27,11 +27,11 @@ const SHORTEST_HANG: Duration = Duration::from_millis(100);
 /// A worker is suspected for this many times the length of its failed query. A connection that always fails then costs a
 /// lone backlog about a twentieth of its time.
 const SUSPICION_FACTOR: u32 = 20;
-/// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog of ordinary
-/// length meets no third one, however slow the other connections are.
+/// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog with
+/// fewer pages does not hit a third hang, however long its reads take.
 const SUSPICION_READS: u64 = 1000;
-/// A timeout or three hangs in a row reach this cap, so that a few transient errors on other connections do not invite
-/// another. At the cap, workers take turns, so a suspected one takes over if the others are broken. Loom needs fewer.
+/// One timeout reaches this cap, so a hanging connection ranks behind one with a few transient errors. Workers at the cap
+/// take turns, so a suspected one takes over if the others are broken. A lower cap keeps the loom models small.
 pub const MAX_STRIKES: usize = if cfg!(loom) { 2 } else { 5 };
 /// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
 const CALLBACK_GRACE: Duration = Duration::from_millis(20);
