@@ -1,6 +1,6 @@
 // queuecore for C++17: header-only, over queuecore.h, whose rules for threads, fibers, time and callbacks hold here too.
 //
-// It has the deduplication history, the memory tracker and owning::Group, which is the recommended way to page. The raw
+// It has the Deduplicator, the memory tracker and owning::Group, which is the recommended way to page. The History, the raw
 // Group and the bare Cursor are lower-level. <queuecore/shared_group.hpp> adds a group that any thread may call, and
 // <queuecore/read_pool.hpp> runs the reads of a blocking store on worker threads.
 //

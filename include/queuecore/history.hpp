@@ -33,7 +33,8 @@ inline std::int64_t window_nanoseconds(std::chrono::duration<long double, std::n
 } // namespace detail
 
 // A map of live messages, each with a value of type V, that remembers erased ones for a time window. Times are nanoseconds;
-// ChronoHistory also takes time points and durations.
+// ChronoHistory also takes time points and durations. To deduplicate publishes, use a Deduplicator, which is built on this
+// map and also handles pending writes, clocks and restarts.
 //
 // V is any type that can be moved. Small trivial types are stored in the history itself, others with `new`: the
 // allocator of the options and the statistics do not see these. Their destructors must not use the history.
@@ -55,6 +56,9 @@ class History {
 
         // The key is live or remembered, and nothing was added.
         bool is_duplicate() const noexcept { return !added && before != QC_ABSENT; }
+        // The key is a duplicate of a message that is still live. If you erase each key when its write commits, that write may
+        // yet fail, so do not confirm the duplicate until it has its outcome.
+        bool is_original_live() const noexcept { return before == QC_LIVE; }
         // After an insert: the message is no duplicate, but there was no room for it. The producer may send it again.
         bool is_full() const noexcept { return !added && before == QC_ABSENT; }
     };
@@ -112,7 +116,7 @@ class History {
     /// expires, is dropped or is dead-lettered. You must then track pending writes separately, or a duplicate would
     /// wait until its original has been consumed.
     ///
-    /// Returns false if the key is not live.
+    /// Returns false if the key is not live, or the entry is from another history.
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
@@ -213,7 +217,8 @@ class History {
     // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end. If visit throws, the next
     // call begins with the same message. New messages come too, so under traffic the end may never be reached. To end a
     // snapshot, stop after as many messages as stats() had at its start, live and remembered: those come first. But readmit()
-    // and restore() can insert a remembered key anew, at the end: do not call them meanwhile.
+    // and restore() can move a remembered key to the end, so do not call them meanwhile. Leave the records of unfinished writes
+    // out of a snapshot or a replica, or the retry of a message that was never stored counts as a duplicate there.
     template <typename Visit>
     bool scan(std::uint64_t& position, std::size_t max, Visit visit) const {
         std::size_t visited = 0;
@@ -241,7 +246,8 @@ class History {
     }
 
     // Visits up to `max` old records, removes expired keys, and returns whether there are more. Call it from a timer on
-    // every history: after a burst, occasional inserts remove too few keys.
+    // every history, because occasional inserts remove too few keys after a burst. Repeat the call until it returns false or a
+    // few milliseconds have passed, since one call per tick falls behind too.
     bool gc(std::int64_t now, std::size_t max) {
         int more = 0;
         detail::check(qc_history_gc(history_.get(), now, max, nullptr, &more));

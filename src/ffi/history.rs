@@ -8,7 +8,8 @@ use crate::history::{Entry, History, Lookup, Options, Position, Presence, key_fr
 use crate::sync::{AtomicU64, Ordering::Relaxed};
 use std::ffi::c_void;
 
-/// A map of live messages that remembers erased ones for a time window, to reject duplicates.
+/// A map of live messages that remembers erased ones for a time window. To deduplicate publishes, use a qc_dedup, which
+/// is built on this map and also handles pending writes, clocks and restarts.
 pub struct qc_history(());
 
 /// The identifier of a message. qc_key_from_bytes() makes one from an ID of any length.
@@ -18,8 +19,9 @@ pub struct qc_key {
     pub bytes: [u8; 16],
 }
 
-/// Identifies a live message; 0 means none. Once the message is erased, calls no longer find its entry. The number is
-/// reused only after the history has allocated 2^32 more blocks, which usually hold 64 to 1,024 messages each.
+/// Identifies a live message; 0 means none. Once the message is erased, calls no longer find its entry. Any other
+/// history refuses it too, except with a chance of one in 2^32. The number is reused only after the history has allocated
+/// 2^32 more blocks, which usually hold 64 to 1,024 messages each.
 pub type qc_entry = u64;
 
 /// Options of a history. 0 is the default of all of them.
@@ -63,7 +65,8 @@ pub struct qc_lookup {
     /// Its value; with remember_values also that of a remembered key. Otherwise 0.
     pub value: u64,
     /// What the history knew before the call. qc_history_insert() has added the message if this is QC_ABSENT;
-    /// otherwise it is a duplicate.
+    /// otherwise it is a duplicate. QC_LIVE means that the original is still live. If you erase each key when its write
+    /// commits, that write may yet fail, so do not confirm the duplicate until it has its outcome.
     pub before: qc_presence,
 }
 
@@ -250,7 +253,7 @@ pub unsafe extern "C" fn qc_history_readmit(
 /// expires, is dropped or is dead-lettered. You must then track pending writes separately, or a duplicate would wait
 /// until its original has been consumed.
 ///
-/// Fails with QC_ERR_NOT_FOUND if the key is not live.
+/// Fails with QC_ERR_NOT_FOUND if the key is not live, or the entry is from another history.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_erase(history: *mut qc_history, entry: qc_entry) -> qc_status {
     // SAFETY: as the top of the header says.
@@ -404,6 +407,9 @@ pub unsafe extern "C" fn qc_history_get(
 /// add up live and remembered from qc_history_get_stats() before the first call, and stop after that many records,
 /// because the messages that existed then come first. Do not call qc_history_readmit() or qc_history_restore() during
 /// the scan, since they can move a remembered key to the end.
+///
+/// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that was never
+/// stored counts as a duplicate there. If you erase keys at the commit, those are the records whose entry is not 0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_scan(
     history: *mut qc_history,
@@ -422,10 +428,11 @@ pub unsafe extern "C" fn qc_history_scan(
 
 /// Remembers the keys of records from qc_history_scan() for the rest of their windows, after a restart. old_now
 /// is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
-/// messages become remembered too; qc_history_readmit() makes them live. Expired records are skipped. A key that
-/// is live here stays so, and one that is remembered keeps the later window. After QC_ERR_NO_MEMORY some records
-/// may have been restored; the call can be repeated. At max_remembered, records of live messages are forgotten first,
-/// and then keys in the order in which they came here. So restore before the first insert, or the newest keys are lost.
+/// messages become remembered too, so leave out those whose writes were unfinished. qc_history_readmit() makes the others
+/// live again. Expired records are skipped. A key that is live here stays so, and one that is remembered keeps the later
+/// window. After QC_ERR_NO_MEMORY some records may have been restored; the call can be repeated. At max_remembered,
+/// records of live messages are forgotten first, and then keys in the order in which they came here. So restore before
+/// the first insert, or the newest keys are lost.
 ///
 /// For keys that you have saved yourself, set key, inserted_at and, with remember_values, value in a zeroed record.
 #[unsafe(no_mangle)]
@@ -440,12 +447,7 @@ pub unsafe extern "C" fn qc_history_restore(
     unsafe {
         call_alone("history", history, |history| {
             let records = array("records", records, count)?;
-            history.restore_from(
-                records,
-                |one| (&one.key.bytes, one.value, one.inserted_at, one.entry != 0),
-                old_now,
-                now,
-            )
+            history.restore_from(records, qc_record::fields, old_now, now)
         })
     }
 }
@@ -496,10 +498,12 @@ unsafe fn write_records(
     }
 }
 
-/// Visits up to max old records, and removes expired keys. Call it from a timer on every history: after a burst,
-/// occasional inserts remove too few keys. If no message has arrived since the last call, or for a window, it also
-/// frees the memory that is kept for the next burst. *more = 1: there are more keys to remove, or more memory to
-/// free. removed and more may be NULL.
+/// Visits up to max old records, and removes expired keys. *more becomes 1 if there are more keys to remove, or more
+/// memory to free. removed and more may be NULL.
+///
+/// Call it from a timer on every history, because occasional inserts remove too few keys after a burst. Repeat the call
+/// until *more is 0 or a few milliseconds have passed, since one call per tick falls behind too. If no message has arrived
+/// since the last call, or for a window, it also frees the memory that is kept for the next burst.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_gc(
     history: *mut qc_history,
@@ -565,6 +569,13 @@ pub unsafe extern "C" fn qc_history_get_stats(
         Ok(())
     });
     result.map_or_else(fail, |()| qc_status::QC_OK)
+}
+
+impl qc_record {
+    /// Returns its key, value and time, and whether it was live.
+    pub(super) fn fields(&self) -> (&crate::history::Key, u64, i64, bool) {
+        (&self.key.bytes, self.value, self.inserted_at, self.entry != 0)
+    }
 }
 
 impl From<crate::history::Record> for qc_record {

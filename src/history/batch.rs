@@ -35,9 +35,10 @@ impl History {
     /// Remembers the keys of records from [`scan`](Self::scan) for the rest of their windows, after a restart.
     /// `old_now` is the present on the clock of the records: the time of the scan, plus what has passed since.
     ///
-    /// Records of live messages become remembered too; [`readmit`](Self::readmit) makes them live. Expired
-    /// records are skipped. A key that is live here stays so, and one that is remembered keeps the later window.
-    /// At `max_remembered`, the records of live messages are forgotten first.
+    /// Records of live messages become remembered too, so leave out those whose writes were unfinished.
+    /// [`readmit`](Self::readmit) makes the others live again. Expired records are skipped. A key that is live here
+    /// stays so, and one that is remembered keeps the later window. At `max_remembered`, the records of live messages
+    /// are forgotten first.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options, Presence, Record}};
@@ -142,6 +143,12 @@ impl History {
         // An insertion prefetches a bucket for the cleanup while it waits for its own. Now it will not wait.
         // But a prefetch takes time to find its page, and several in a row share that time.
         self.log.look_ahead(AHEAD as u32 / 2, |key| self.index.prefetch(self.index.home(self.hash.of(key))));
+    }
+
+    /// `prefetch` for a lookup, which does no cleanup.
+    #[inline(always)]
+    pub(crate) fn prefetch_bucket(&self, key: &Key) {
+        self.hash_and_prefetch(key);
     }
 
     #[inline(always)]

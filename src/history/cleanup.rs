@@ -22,14 +22,15 @@ const VISITS_PER_BLOCK: usize = 8;
 pub struct Cleaned {
     /// Keys that were removed.
     pub removed: usize,
-    /// It stopped at the maximum.
+    /// Whether another call would remove more keys, or free more memory.
     pub more: bool,
 }
 
 impl History {
-    /// Visits up to `max` old records, and removes expired keys. Call it from a timer on every history: after a
-    /// burst, occasional inserts remove too few keys. If no message has arrived since the last call, or for a window,
-    /// it also frees the memory that is kept for the next burst.
+    /// Visits up to `max` old records, and removes expired keys. Call it from a timer on every history, because
+    /// occasional inserts remove too few keys after a burst. Repeat the call until [`more`](Cleaned::more) is false or a
+    /// few milliseconds have passed, since one call per tick falls behind too. If no message has arrived since the last
+    /// call, or for a window, it also frees the memory that is kept for the next burst.
     pub fn gc(&mut self, now: i64, max: usize) -> Cleaned {
         let (deadline, end) = (self.deadline(now), self.log.end_marker());
         let is_idle =

@@ -7,11 +7,11 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// foldhash with seeds of its own. No list of keys collides for all seeds, but it is not cryptographic.
 #[repr(C)]
-pub(super) struct KeyHash(u64, SharedSeed);
+pub(crate) struct KeyHash(u64, SharedSeed);
 
 impl KeyHash {
     /// With 0, the seeds are random.
-    pub(super) fn new(seed: u64) -> KeyHash {
+    pub(crate) fn new(seed: u64) -> KeyHash {
         if seed != 0 {
             return KeyHash(seed, SharedSeed::global_fixed().clone());
         }
@@ -22,7 +22,7 @@ impl KeyHash {
     }
 
     #[inline(always)]
-    pub(super) fn of(&self, key: &Key) -> u64 {
+    pub(crate) fn of(&self, key: &Key) -> u64 {
         let mut hasher = FoldHasher::with_seed(self.0, &self.1);
         hasher.write_u128(u128::from_le_bytes(*key));
         hasher.finish()

@@ -37,7 +37,10 @@ impl History {
     ///
     /// New messages come too, so under traffic the end may never be reached. To end a snapshot, add `live` and `remembered`
     /// of [`stats`](Self::stats) before the first call, and stop after so many records: all that were there then come first.
-    /// But `readmit` and `restore` can insert a remembered key anew, at the end: do not call them meanwhile.
+    /// Do not call `readmit` or `restore` meanwhile, since they can move a remembered key to the end.
+    ///
+    /// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that was
+    /// never stored counts as a duplicate there. If you erase keys at the commit, those are the records with an `entry`.
     pub fn scan(&self, position: &mut Position) -> Option<Record> {
         let next = self.log.next_record(position.0)?;
         position.0 = Some(next);

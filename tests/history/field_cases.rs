@@ -145,17 +145,36 @@ fn drained_memory_goes_back_to_the_system_nats_server_4397_8485() {
         let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
         pages.split(' ').nth(1).unwrap().parse::<u64>().unwrap() * 4096
     }
+    // Freeing a large block raises glibc's threshold for mapping blocks, as it does in any real broker.
+    drop(std::hint::black_box(vec![0_u8; 16 << 20]));
     let before = resident();
-    let mut history = history(W, Options::default());
+    let mut history = History::new(W, &Options::default(), &Heap::default()).unwrap();
     for number in 0..3_000_000 {
         let entry = add(&mut history, number, 0);
         history.erase(entry).unwrap();
     }
     let peak = resident() - before;
+    let _later_allocations = std::hint::black_box(Vec::from_iter((0..64).map(|_| vec![1_u8; 30_000])));
     while history.gc(W, 100_000).more {}
     // Other tests of this process run at the same time, with a few megabytes of their own.
     let left = resident().saturating_sub(before + (8 << 20));
     assert!(left < peak / 50, "{left} of {peak} bytes are left");
+}
+
+#[test]
+fn an_entry_of_another_history_erases_nothing() {
+    for hash_seed in [0, 7] {
+        let [mut ours, mut other] = [(); 2].map(|()| history(W, Options { hash_seed, ..Options::default() }));
+        for number in 0..2000 {
+            add(&mut ours, number, 0);
+            let foreign = add(&mut other, number, 0);
+            let not_found = Err(Error::NotFound { argument: "entry", value: foreign.to_bits() });
+            assert_eq!(ours.get(foreign).map(drop), not_found);
+            assert_eq!(ours.erase(foreign), not_found);
+            assert_eq!(ours.forget(foreign), not_found);
+        }
+        assert_eq!(ours.stats().live, 2000);
+    }
 }
 
 #[test]

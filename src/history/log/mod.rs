@@ -31,7 +31,8 @@
 //! - A **chunk** holds the records of up to 1,024 consecutive inserts. Its *chunk number* (`number` in the code) is
 //!   reused after the chunk is freed, and says nothing about order.
 //! - A **place** is a record's offset within its chunk. Chunk number and place form the *record number* (`record`).
-//! - A **generation** is a chunk's 64-bit sequence number. It orders the chunks and is never reused.
+//! - A **generation** is a chunk's 64-bit sequence number. It orders the chunks and is never reused. Each log starts
+//!   at a random generation, so that it does not mistake another log's entries for its own.
 //! - An **entry** ([`Entry`]) is the broker's handle to a record. It includes the generation, so that a stale handle is
 //!   detected when the chunk number has been reused.
 //! - The **tail** is the chunk that receives new records. The **head** is the chunk in which *cleanup*, the removal of
@@ -242,13 +243,14 @@ impl Entry {
 }
 
 impl Log {
-    /// Creates an empty log with a window of 0. It allocates nothing from `heap` until the first push.
-    pub(super) fn new(heap: &Heap) -> Log {
+    /// Creates an empty log with a window of 0, whose generations start after `random`. It allocates nothing from `heap`
+    /// until the first push.
+    pub(super) fn new(heap: &Heap, random: u32) -> Log {
         Log {
             head: Head::NONE,
             live_len: 0,
             // Unit tests start just below 2^32, so that they exercise the wraparound of an entry's 32-bit generation.
-            generation: if cfg!(test) { u64::from(u32::MAX) - 100 } else { 1 },
+            generation: if cfg!(test) { u64::from(u32::MAX) - 100 } else { random.max(1).into() },
             tail_clock_range: (0, 0),
             tail: NONE,
             pending_thin: NONE,
@@ -264,7 +266,7 @@ impl Log {
     /// log keeps its settings and its generation counter, so old entries do not match new records.
     pub(super) fn take(&mut self) -> Log {
         let Log { generation, remembers_values, window, .. } = *self;
-        replace(self, Log { generation, remembers_values, window, ..Log::new(self.spares.heap()) })
+        replace(self, Log { generation, remembers_values, window, ..Log::new(self.spares.heap(), 0) })
     }
 
     #[inline(always)]
