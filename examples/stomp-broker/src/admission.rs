@@ -1,50 +1,98 @@
-//! Applies backpressure: a SEND waits for the disk quota, and then for the write budget.
+//! Applies backpressure: a SEND waits for room for its ID, then for the disk quota, and then for the write budget.
 //!
 //! The connection reads nothing meanwhile, because TCP is STOMP's only flow control. Each request is created once and
 //! awaited to the end, since a recreated one would lose its place in line. Dropping it releases any granted bytes.
 
 use crate::Result;
-use crate::broker::Keys;
+use crate::broker::{Arrival, Grant};
 use crate::connection::READ_BYTES;
+use crate::server::Server;
 use crate::session::Session;
 use crate::stomp::{self, Frame, Version};
 use crate::store::{Insert, disk_size, memory_size};
-use queuecore::usage::Reservation;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::sync::{Mutex, watch};
 use tokio::time::sleep;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Paused connections may use as much memory as `--memory-limit`, or this if it is more, before they are probed.
 const MIN_PAUSED_BYTES: u64 = 8 << 20;
 
-/// Returns when the message is on its way to the store, or has turned out to be a duplicate.
+/// The SENDs that wait at `--max-ids`.
+#[derive(Default)]
+pub struct IdWaiters {
+    /// This mutex is fair, so the SENDs take turns. Otherwise, one producer could take all the room of every tick.
+    turn: Mutex<()>,
+    /// Each waiting SEND holds a receiver.
+    ticks: watch::Sender<()>,
+}
+
+impl IdWaiters {
+    pub fn count(&self) -> usize {
+        self.ticks.receiver_count()
+    }
+
+    /// Call it after each tick of the broker, which removes expired IDs.
+    pub fn wake(&self) {
+        self.ticks.send_replace(());
+    }
+}
+
+/// Returns when the message is on its way to the store, or has turned out to be a copy of one that is.
 pub async fn publish(session: &Session<'_>, destination: &str, frame: &Frame) -> Result {
     let Session { server, client, .. } = *session;
-    let keys = server.broker().keys_of(destination, frame);
-    if server.broker().absorb_duplicate(client, keys) {
-        return Ok(());
+    let mut arrival = server.broker().arrive(client, destination, frame)?;
+    if !arrival.is_copy {
+        let content = stomp::Content::of(frame);
+        tokio::select! {
+            biased;
+            end = admit(session, &mut arrival, destination, &content) => end?,
+            end = watch_paused_send(session, content.len()) => end?,
+        }
     }
-    let content = stomp::Content::of(frame);
-    let admit = async {
+    server.broker().accept(arrival)
+}
+
+async fn admit(
+    session: &Session<'_>,
+    arrival: &mut Arrival,
+    destination: &str,
+    content: &stomp::Content<'_>,
+) -> Result {
+    let server = session.server;
+    loop {
+        if arrival.has_id {
+            wait_for_id_room(server).await?;
+        }
         // The quota comes first, so that a full disk does not tie up the budget.
         let disk = admit_to_disk(session, disk_size(content.len())).await?;
         let bytes = memory_size(content.len()) + size_of::<Insert>();
-        Result::Ok((disk, server.write_budget.admit_owned(bytes as u64).await?))
-    };
-    tokio::select! {
-        biased;
-        admitted = admit => {
-            let (disk, budget) = admitted?;
-            server.broker().publish(client, destination, content.to_bytes(), keys, disk, budget)
+        let budget = server.write_budget.admit_owned(bytes as u64).await?;
+        // Others may have taken the room meanwhile. If so, release the quota and the budget, which messages without IDs
+        // can use. Reserving the room instead could block the worker that has to free the quota.
+        let mut broker = server.broker();
+        if !arrival.has_id || broker.check_id_room() {
+            return broker.publish(arrival, destination, content.to_bytes(), disk, budget);
         }
-        end = watch_paused_send(session, keys, content.len()) => end,
     }
+}
+
+async fn wait_for_id_room(server: &Server) -> Result {
+    let waiters = &server.id_waiters;
+    if waiters.count() > 0 || !server.broker().check_id_room() {
+        let mut ticks = waiters.ticks.subscribe();
+        let _turn = waiters.turn.lock().await;
+        while !server.broker().check_id_room() {
+            ticks.changed().await?;
+        }
+    }
+    Ok(())
 }
 
 /// A client that holds unacknowledged messages must not wait for the quota, because the ACKs that would free it may be
 /// behind this SEND. It uses the headroom instead, even if it gets its first message only during the wait.
-async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Reservation<'static>> {
+async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Grant> {
     let Session { server, client, .. } = *session;
     let headroom = async {
         loop {
@@ -61,17 +109,17 @@ async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Reservation<
     }
 }
 
-/// Completes when another copy of the message is accepted, whose deduplication window could end before this wait does.
+/// Completes when another copy of the message has been stored, which confirms this one too.
 ///
 /// It also looks for a client that has left. While we do not read, only a failing write reveals that. But such a probe
 /// resets the connection, and loses the rest of what the client has sent. So we probe only a client whose subscriptions
 /// would keep messages from other consumers, or if the paused connections use up the sockets or the memory.
-async fn watch_paused_send(session: &Session<'_>, keys: Keys, frame_bytes: usize) -> Result {
+async fn watch_paused_send(session: &Session<'_>, frame_bytes: usize) -> Result {
     let Session { server, client, .. } = *session;
     loop {
         sleep(PROBE_INTERVAL).await;
         let mut broker = server.broker();
-        if broker.absorb_duplicate(client, keys) {
+        if broker.is_arrival_confirmed(client) {
             return Ok(());
         }
         let paused = server.paused_producers();

@@ -32,8 +32,9 @@ pub struct Options {
     #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = value_parser!(u64).range(1..=31_536_000))]
     pub id_window: u64,
 
-    /// The maximum number of remembered IDs, at 31 bytes of memory and up to 33 bytes of disk each
-    #[arg(long, value_name = "COUNT", default_value_t = 250_000, value_parser = value_parser!(u64).range(1..))]
+    /// The maximum number of remembered IDs, beyond which producers of new IDs wait. Each uses up to 32 bytes of memory
+    /// and 33 bytes of disk, in addition to --memory-limit and --disk-limit
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000_000, value_parser = value_parser!(u64).range(1..))]
     pub max_ids: u64,
 
     /// The maximum number of open connections
@@ -64,6 +65,13 @@ pub struct Options {
     /// How often a status line is logged while the broker is active, or 0 for never
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     pub status_interval: u32,
+}
+
+impl Options {
+    /// The last message below `max_ids` can have two keys.
+    pub fn max_keys(&self) -> u64 {
+        self.max_ids.saturating_add(1)
+    }
 }
 
 fn parse_limit(text: &str) -> Result<u64, &'static str> {

@@ -1,5 +1,6 @@
 //! Shares the broker between tasks, and runs those that belong to no client: the dispatcher and the listener.
 
+use crate::admission::IdWaiters;
 use crate::broker::{Broker, DiskQuota};
 use crate::ignored_headers::IgnoredHeaders;
 use crate::options::Options;
@@ -34,6 +35,7 @@ pub struct Server {
     /// Counts unfinished writes. It is not a child of the memory tracker, so hung consumers cannot block producers.
     pub write_budget: Shared<Usage>,
     pub disk: DiskQuota,
+    pub id_waiters: IdWaiters,
     pub connection_slots: Semaphore,
     pub is_accept_failing: AtomicBool,
     pub memory: Shared<Usage>,
@@ -53,6 +55,7 @@ impl Server {
             broker: Mutex::new(broker),
             write_budget: tracker((options.memory_limit / 4).min(4 << 20))?,
             disk,
+            id_waiters: IdWaiters::default(),
             connection_slots: Semaphore::new(options.max_connections as usize),
             is_accept_failing: AtomicBool::new(false),
             memory,
@@ -70,7 +73,7 @@ impl Server {
     }
 
     pub fn paused_producers(&self) -> usize {
-        self.disk.waiting_producers() + self.write_budget.stats().waiting as usize
+        self.id_waiters.count() + self.disk.waiting_producers() + self.write_budget.stats().waiting as usize
     }
 
     /// Delivers messages and completes writes. It returns only after an error that no retry can fix.
@@ -83,7 +86,10 @@ impl Server {
             tokio::select! {
                 () = ready => {}
                 () = due_signal.notified() => {} // a consumer has new credit
-                _ = timer.tick() => self.broker().tick()?,
+                _ = timer.tick() => {
+                    self.broker().tick()?;
+                    self.id_waiters.wake();
+                }
                 commit = commits.recv() => self.broker().finish(commit.ok_or("the writer has panicked")??)?,
             }
             yield_now().await; // lets the connections run, even if there is always more to serve

@@ -31,11 +31,11 @@ impl<'a> Session<'a> {
         Session { server, client, signals, peer, version: Version::default(), is_connected: false }
     }
 
-    /// Bounds the receipts that wait for a commit or for the socket. The write budget does not, because duplicates and
-    /// frames other than SEND bypass it.
+    /// Bounds the receipts that wait for a commit or for the socket, and the copies that wait for their originals. The
+    /// write budget does not, because copies and frames other than SEND bypass it.
     pub async fn wait_until_receipts_drain(&self) {
         while self.server.broker().has_many_replies(self.client) {
-            self.signals.output_written.notified().await;
+            self.signals.has_fewer_replies.notified().await;
         }
     }
 

@@ -259,8 +259,9 @@ class BrokerTest(unittest.TestCase):
         bound = 2 * broker.memory + 16 * MIB + allowance
         self.assertLessEqual(broker.memory_growth(), bound, "the growth of the peak RSS, in bytes")
 
-    def assert_disk_bounded(self, broker: Broker) -> None:
-        self.assertLessEqual(broker.disk_usage(), 2 * broker.disk + 8 * MIB, "the size of the data directory, in bytes")
+    def assert_disk_bounded(self, broker: Broker, ids: int = 0) -> None:
+        bound = 2 * broker.disk + 8 * MIB + 33 * ids
+        self.assertLessEqual(broker.disk_usage(), bound, "the size of the data directory, in bytes")
 
 
 class ProtocolTest(BrokerTest):

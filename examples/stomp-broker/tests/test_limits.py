@@ -4,7 +4,7 @@ import resource
 import time
 
 from broker import BrokerTest
-from client import MIB, Closed, encode, new_queue, number_of, send_frame
+from client import MIB, Closed, encode, in_background, new_queue, number_of, send_frame
 
 
 class Limits(BrokerTest):
@@ -140,14 +140,45 @@ class Limits(BrokerTest):
                 self.assertIsNone(client.unexpected_frame())
                 client.disconnect()
 
-    def test_the_broker_warns_when_max_ids_shortens_the_window(self) -> None:
+    def test_max_ids_pauses_new_ids_and_keeps_the_window_even_across_a_restart_with_a_lower_limit(self) -> None:
         broker, queue = self.start_broker("--max-ids", "100", "--status-interval", "0"), new_queue()
-        producer = broker.connect().publish(queue, range(100), with_id=True).publish(queue, [0], with_id=True)
+        broker.connect().publish(queue, range(100), with_id=True, window=10).publish(queue, [0], with_id=True)
         self.assertEqual(broker.stderr, "")
-        producer.publish(queue, range(100, 300), with_id=True)
-        broker.wait_for_log("--max-ids is shortening the deduplication window")
-        producer.publish(queue, [299, 0], with_id=True)
-        self.assert_numbers(broker.drain(queue), [*range(300), 0])
+        for number in 100, 101:
+            paused = broker.connect()
+            paused.write(send_frame(queue, 999, with_id=True))
+            self.assertIsNone(paused.unexpected_frame())
+            broker.wait_for_log("producers of new IDs are paused until old IDs expire; see --max-ids")
+            broker.connect().publish(queue, range(100), with_id=True).publish(queue, [number])
+            broker.kill()
+            broker.arguments = ["--max-ids", "10"]
+            broker.start()
+        self.assert_numbers(broker.drain(queue), range(102))
+
+    def test_producers_at_max_ids_resume_when_old_ids_expire(self) -> None:
+        broker, queue = self.start_broker("--max-ids", "10", "--id-window", "1"), new_queue()
+        broker.connect().publish(queue, range(25), with_id=True)
+        self.assert_numbers(broker.drain(queue), range(25))
+
+    def test_a_message_with_two_keys_fits_under_the_lowest_max_ids_and_both_survive_a_restart(self) -> None:
+        broker, queue = self.start_broker("--max-ids", "1"), new_queue()
+        client = broker.connect().publish(queue, [0]).subscribe(queue)
+        next_id = int(client.receive().headers["message-id"]) + 1
+        headers: dict[str, object] = {"destination": queue, "deduplication-id": "x"}
+        client.call("SEND", {**headers, "message-id": next_id}, b"1 ")
+        broker.kill()
+        broker.start()
+        for resent in headers, {**headers, "message-id": next_id}:
+            broker.connect().call("SEND", resent, b"1 ")
+        self.assertEqual(broker.drain(queue), [0, 1])
+
+    def test_ids_that_outgrow_a_small_disk_limit_do_not_stop_producers(self) -> None:
+        broker, queue, count = self.start_broker(disk=MIB), new_queue(), 70_000
+        consuming = in_background(broker.connect().subscribe(queue, prefetch=1000).consume, count)
+        broker.connect().publish(queue, range(count), with_id=True, window=1000)
+        self.assert_numbers(consuming.result(), range(count))
+        self.assert_disk_bounded(broker, ids=count)
+        self.assert_memory_bounded(broker, allowance=32 * count)
 
     def test_an_id_can_be_used_again_after_its_window_and_at_another_queue(self) -> None:
         broker, queues = self.start_broker("--id-window", "1"), [new_queue(), new_queue()]

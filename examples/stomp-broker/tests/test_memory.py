@@ -1,7 +1,7 @@
 """The broker's memory depends on --memory-limit, and not on its backlog or on how often clients reconnect.
 
 Its peak RSS exceeds the RSS of an empty broker by at most twice --memory-limit plus 16 MiB. With thousands of queues,
-it may also use 4 KiB and the size of one message per queue.
+it may also use 4 KiB and the size of one message per queue. Each remembered deduplication-id adds 32 bytes.
 """
 
 import collections

@@ -1,14 +1,14 @@
 //! The broker's view of its connections.
 //!
-//! Invariant: a reply is sent only once all of its client's earlier SENDs and ACKs are durable. It never waits for a
-//! change that came later.
+//! Invariant: a reply is sent only once the deduplicator has confirmed all of its client's earlier SENDs, and its
+//! earlier ACKs are durable. It never waits for a change that came later.
 
 use super::Broker;
 use super::consumers::Verdict;
 use super::disk_quota::Holdings;
-use super::outbox::{Outbox, Output, Reply, Signals};
+use super::outbox::{Outbox, Output, Signals};
 use super::subscriptions::{SubscriptionId, SubscriptionName};
-use crate::store::{MessageId, Position};
+use crate::store::MessageId;
 use crate::{Result, log};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::mem;
@@ -19,11 +19,24 @@ use std::sync::Arc;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ClientId(usize);
 
+/// The deduplicator identifies a connection by a number.
+impl From<ClientId> for u64 {
+    fn from(client: ClientId) -> u64 {
+        client.0 as u64
+    }
+}
+
+impl From<u64> for ClientId {
+    fn from(connection: u64) -> ClientId {
+        ClientId(connection as usize)
+    }
+}
+
 #[derive(Default)]
 pub struct Client {
     pub outbox: Outbox,
-    /// The writer's position just after this client's last changes.
-    pub changes: Position,
+    /// The writer's position just after this client's last delete.
+    pub last_delete: u64,
     pub subscriptions: HashMap<SubscriptionName, SubscriptionId>,
     /// The subscriptions that wait for room in the outbox, and some that have ended.
     pub parked: VecDeque<SubscriptionId>,
@@ -40,8 +53,8 @@ pub struct Clients {
 }
 
 impl Clients {
-    pub fn release_replies(&mut self, durable: Position) {
-        self.awaiting_commit.retain(|client| self.slots[client.0].outbox.release_replies(durable));
+    pub fn release_replies(&mut self, durable_deletes: u64) {
+        self.awaiting_commit.retain(|client| self.slots[client.0].outbox.release_replies(durable_deletes));
     }
 }
 
@@ -88,20 +101,23 @@ impl Broker {
     /// Drops the replies that wait for a commit, so that an ERROR can be sent after the store has failed. The next call
     /// for this client must be `close`, because a receipt would no longer wait either.
     pub fn abandon_replies(&mut self, client: ClientId) {
-        self.clients[client].outbox.drop_held_replies();
-        self.clients[client].changes = Position::default();
+        self.clients[client].outbox.abandon_replies();
+        self.clients[client].last_delete = 0;
     }
 
     pub fn remove_client(&mut self, client: ClientId) {
         self.close(client, Vec::new());
+        // Otherwise, the answer to a pending write would confirm a SEND of the next client with this number.
+        self.deduplicator.close(client.into());
+        _ = self.take_answers(); // closing refuses nothing
         self.clients[client] = Client::default();
         self.clients.free_slots.push(client);
     }
 
     fn hold_reply(&mut self, client: ClientId, frame: Vec<u8>, is_last: bool) {
-        let Client { outbox, changes, .. } = &mut self.clients[client];
-        outbox.hold(Reply { frame, after: *changes, is_last });
-        if outbox.release_replies(self.durable) {
+        let Client { outbox, last_delete, .. } = &mut self.clients[client];
+        outbox.hold(frame, *last_delete, is_last);
+        if outbox.release_replies(self.durable.deletes) {
             self.clients.awaiting_commit.insert(client);
         }
     }
@@ -139,6 +155,11 @@ impl Broker {
             .auto_acks
             .into_iter()
             .try_for_each(|(id, message)| self.return_credit(id, message, Verdict::Acknowledge))
+    }
+
+    /// Returns whether the SEND that has arrived last is confirmed, although it has not been accepted yet.
+    pub fn is_arrival_confirmed(&self, client: ClientId) -> bool {
+        self.clients[client].outbox.is_arrival_confirmed()
     }
 
     pub fn has_many_replies(&self, client: ClientId) -> bool {

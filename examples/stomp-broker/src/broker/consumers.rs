@@ -168,7 +168,7 @@ impl Broker {
         }
         self.queues.group.ack(queue, row.id.sequence())?;
         self.writer.delete(row);
-        client.changes.deletes = self.writer.submitted().deletes;
+        client.last_delete = self.writer.submitted().deletes;
         self.pending_deletes.add(queue, &mut self.queues.group.store_mut(queue)?.deletes);
         self.disk.release(row.disk_bytes)
     }

@@ -30,6 +30,22 @@ impl Holdings {
     }
 }
 
+/// The bytes of one message. Dropping it releases them, and leaves no debt, so a worker can ask again.
+pub struct Grant {
+    bytes: Reservation<'static>,
+    is_borrowed: bool,
+}
+
+impl Grant {
+    /// Call it when the message's write is submitted. The bytes then count until `release`.
+    pub fn keep(self, client: &mut Holdings) {
+        let bytes = self.bytes.detach();
+        if self.is_borrowed {
+            client.borrowed_bytes += bytes;
+        }
+    }
+}
+
 /// Clones share one tracker.
 #[derive(Clone)]
 pub struct DiskQuota {
@@ -49,11 +65,14 @@ impl DiskQuota {
     }
 
     /// Waits until the bytes fit into the producers' part.
-    pub async fn acquire(&self, bytes: u64) -> Result<Reservation<'static>> {
-        self.stored.acquire_owned(bytes).await.map_err(|error| match error {
-            AcquireError::TooLarge { .. } => "the message is larger than 45 % of --disk-limit".into(),
-            error => error.into(),
-        })
+    pub async fn acquire(&self, bytes: u64) -> Result<Grant> {
+        match self.stored.acquire_owned(bytes).await {
+            Ok(bytes) => Ok(Grant { bytes, is_borrowed: false }),
+            Err(AcquireError::TooLarge { .. }) => {
+                Err("the message is larger than 45 % of --disk-limit".into())
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     pub fn bytes(&self) -> u64 {
@@ -65,16 +84,14 @@ impl DiskQuota {
     }
 
     /// Counts a worker's bytes at once, or fails.
-    pub fn take_headroom(&self, bytes: u64, worker: &mut Holdings) -> Result<Reservation<'static>> {
+    pub fn take_headroom(&self, bytes: u64, worker: &Holdings) -> Result<Grant> {
         let total = self.bytes() + bytes;
-        if total > self.limit / 2 {
-            if total > self.limit || worker.borrowed_bytes + bytes > worker.allowed_bytes {
-                return Err("the store is full; see --disk-limit".into());
-            }
-            worker.borrowed_bytes += bytes;
+        let is_borrowed = total > self.limit / 2;
+        if is_borrowed && (total > self.limit || worker.borrowed_bytes + bytes > worker.allowed_bytes) {
+            return Err("the store is full; see --disk-limit".into());
         }
         self.stored.increase(bytes)?;
-        Ok(self.stored.adopt(bytes)?.into_owned())
+        Ok(Grant { bytes: self.stored.adopt(bytes)?.into_owned(), is_borrowed })
     }
 
     /// Call it when a worker no longer holds a message. Near the limit, it repays only the bytes that are deleted, so

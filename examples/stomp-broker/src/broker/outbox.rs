@@ -1,22 +1,25 @@
-//! Buffers one client's output, and holds back each reply until the changes before it are durable.
+//! Buffers one client's output, and holds back each reply until the SENDs before it are confirmed and the deletes
+//! before it are durable.
 
 use super::subscriptions::SubscriptionId;
-use crate::store::{MessageId, Position};
-use std::collections::VecDeque;
+use crate::store::MessageId;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// A client gets no further message while this much output waits for its socket.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
-/// The broker stops reading from a client while its unsent replies use this much memory.
+/// The broker stops reading from a client while its unsent replies and unconfirmed copies use this much memory.
 const MAX_REPLY_BYTES: usize = 256 << 10;
+/// About the most memory that a copy uses, here and in the deduplicator, while it waits for the write of its original.
+const COPY_BYTES: usize = 256;
 
 /// Wake-ups for a connection's task.
 #[derive(Default)]
 pub struct Signals {
     pub has_output: Notify,
-    pub output_written: Notify,
+    pub has_fewer_replies: Notify,
     pub holds_messages: Notify,
 }
 
@@ -30,10 +33,12 @@ pub struct Output {
     reply_bytes: usize,
 }
 
-pub struct Reply {
-    pub frame: Vec<u8>,
-    pub after: Position,
-    pub is_last: bool,
+struct Reply {
+    frame: Vec<u8>,
+    /// It waits for the SENDs with lower numbers, and for this position of the writer's deletes.
+    after_sends: u64,
+    after_deletes: u64,
+    is_last: bool,
 }
 
 impl Reply {
@@ -51,6 +56,12 @@ pub struct Outbox {
     writing_bytes: usize,
     /// Includes the replies in `output` and in that write.
     unsent_reply_bytes: usize,
+    /// Also the number of the SEND that is arriving. No reply waits for that one, so an ERROR can follow if it fails.
+    accepted_sends: u64,
+    /// The numbers of SENDs. A copy can be confirmed before an earlier message.
+    unconfirmed: BTreeSet<u64>,
+    /// How many of those have a write of their own, which the write budget bounds.
+    pending_writes: usize,
 }
 
 impl Outbox {
@@ -70,7 +81,7 @@ impl Outbox {
     pub fn finish_write(&mut self, written: &Output) {
         self.writing_bytes = 0;
         self.unsent_reply_bytes -= written.reply_bytes;
-        self.signals.output_written.notify_one();
+        self.signals.has_fewer_replies.notify_one();
     }
 
     pub fn is_empty(&self) -> bool {
@@ -82,22 +93,59 @@ impl Outbox {
     }
 
     pub fn has_many_replies(&self) -> bool {
-        self.unsent_reply_bytes >= MAX_REPLY_BYTES
+        let copies = self.unconfirmed.len() - self.pending_writes;
+        self.unsent_reply_bytes + copies * COPY_BYTES >= MAX_REPLY_BYTES
     }
 
-    pub fn hold(&mut self, reply: Reply) {
+    /// Returns the number of the SEND that is arriving.
+    pub fn begin_send(&mut self) -> u64 {
+        self.unconfirmed.insert(self.accepted_sends);
+        self.accepted_sends
+    }
+
+    pub fn is_arrival_confirmed(&self) -> bool {
+        !self.unconfirmed.contains(&self.accepted_sends)
+    }
+
+    pub fn begin_write(&mut self) {
+        self.pending_writes += 1;
+    }
+
+    pub fn accept_send(&mut self) {
+        self.accepted_sends += 1;
+    }
+
+    /// A message with two keys is confirmed twice.
+    pub fn confirm_write(&mut self, send: u64) {
+        self.pending_writes -= usize::from(self.unconfirmed.remove(&send));
+    }
+
+    pub fn confirm_copy(&mut self, send: u64) {
+        self.unconfirmed.remove(&send);
+        self.signals.has_fewer_replies.notify_one();
+    }
+
+    pub fn hold(&mut self, frame: Vec<u8>, after_deletes: u64, is_last: bool) {
+        let reply = Reply { frame, after_sends: self.accepted_sends, after_deletes, is_last };
         self.unsent_reply_bytes += reply.memory_size();
         self.held_replies.push_back(reply);
     }
 
-    pub fn drop_held_replies(&mut self) {
+    /// Drops the held replies, and lets later ones pass the unconfirmed SENDs.
+    pub fn abandon_replies(&mut self) {
         self.unsent_reply_bytes -=
             self.held_replies.drain(..).map(|reply| reply.memory_size()).sum::<usize>();
+        self.unconfirmed.clear();
+        self.pending_writes = 0;
     }
 
     /// Moves replies to the output, in order. Returns whether any are still waiting for a commit.
-    pub fn release_replies(&mut self, durable: Position) -> bool {
-        while let Some(reply) = self.held_replies.pop_front_if(|reply| durable.has_reached(reply.after)) {
+    pub fn release_replies(&mut self, durable_deletes: u64) -> bool {
+        let confirmed_sends = self.unconfirmed.first().copied().unwrap_or(self.accepted_sends);
+        let is_due = |reply: &mut Reply| {
+            reply.after_sends <= confirmed_sends && reply.after_deletes <= durable_deletes
+        };
+        while let Some(reply) = self.held_replies.pop_front_if(is_due) {
             let output = self.output();
             output.bytes.extend_from_slice(&reply.frame);
             output.reply_bytes += reply.memory_size();

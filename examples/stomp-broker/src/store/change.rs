@@ -1,7 +1,7 @@
 //! The changes that the broker submits to the writer.
 
 use bytes::Bytes;
-use queuecore::history::{Entry, Key};
+use queuecore::dedup::Write;
 use queuecore::owning::{MESSAGE_OVERHEAD_BYTES, QueueId};
 use queuecore::usage::Reservation;
 
@@ -38,12 +38,13 @@ pub fn disk_size(length: usize) -> u64 {
     length as u64 + 16
 }
 
+/// The deduplicator's writes for one message. Only a message with two keys has the second.
+pub type Writes = [Option<Write>; 2];
+
 pub struct Insert {
     pub id: MessageId,
     pub content: Bytes,
-    /// The keys of its deduplication ID, and their entries in the history.
-    pub keys: [Option<Key>; 2],
-    pub entries: [Option<Entry>; 2],
+    pub writes: Writes,
     /// A queue's name is stored with its first message.
     pub new_queue_name: Option<String>,
     /// The group's ID of the queue, for reporting the commit.

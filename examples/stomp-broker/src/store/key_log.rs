@@ -30,7 +30,7 @@ pub struct KeyLog {
 impl KeyLog {
     pub fn new(options: &Options) -> KeyLog {
         let window_ns = options.id_window as i64 * 1_000_000_000;
-        KeyLog { window_ns, max_keys: options.max_ids, ..KeyLog::default() }
+        KeyLog { window_ns, max_keys: options.max_keys(), ..KeyLog::default() }
     }
 
     /// Call it in every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
@@ -66,7 +66,7 @@ impl KeyLog {
     pub fn load(
         &self,
         connection: &Connection,
-        mut restore: impl FnMut(&[Record], i64) -> queuecore::Result<()>,
+        mut restore: impl FnMut(&[Record]) -> queuecore::Result<()>,
     ) -> Result {
         let now = wall_clock();
         let (mut times, mut last_expired) = (Vec::new(), 0_u64); // the times of the valid rows, newest first
@@ -83,10 +83,11 @@ impl KeyLog {
         let mut rows = select.query([last_expired])?;
         while let (Some(row), Some(inserted_at)) = (rows.next()?, times.pop()) {
             let (keys, _) = row.get_ref(0)?.as_blob()?.as_chunks();
-            restore(
-                &Vec::from_iter(keys.iter().map(|&key| Record { key, inserted_at, ..Record::default() })),
-                now,
-            )?;
+            restore(&Vec::from_iter(keys.iter().map(|&key| Record {
+                key,
+                inserted_at,
+                ..Record::default()
+            })))?;
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ mod recovery;
 mod sqlite_file;
 mod writer;
 
-pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
+pub use change::{Insert, MessageId, Position, Row, Writes, disk_size, memory_size};
 pub use errors::{explain_at_startup, fail_if_corrupt, is_busy, with_io_errors};
 pub use full_store::warn_while_full;
 pub use pages::read_page;
@@ -32,6 +32,7 @@ use crate::options::Options;
 use crate::{Result, log};
 use database::Database;
 use key_log::KeyLog;
+use queuecore::dedup::Write;
 use queuecore::history::{Key, Record};
 use rusqlite::{Connection, ffi};
 
@@ -103,8 +104,8 @@ impl Store {
         read_queues(self.database.connection())
     }
 
-    /// Passes the saved deduplication keys to `restore`, oldest first, with the present time on their clock.
-    pub fn load_keys(&self, restore: impl FnMut(&[Record], i64) -> queuecore::Result<()>) -> Result {
+    /// Passes the saved deduplication keys to `restore`, oldest first, one row at a time.
+    pub fn load_keys(&self, restore: impl FnMut(&[Record]) -> queuecore::Result<()>) -> Result {
         self.keys.load(self.database.connection(), restore)
     }
 
@@ -125,10 +126,8 @@ impl Store {
             // The deletes come first, so that the inserts can reuse their pages.
             self.has_missed_rows |= delete_messages(connection, deletes, &mut totals)? < deletes.len();
             insert_messages(connection, inserts, &mut totals)?;
-            self.keys.append(
-                connection,
-                &Vec::from_iter(inserts.iter().flat_map(|insert| insert.keys).flatten()),
-            )?;
+            let writes = inserts.iter().flat_map(|insert| &insert.writes).flatten();
+            self.keys.append(connection, &Vec::from_iter(writes.filter_map(Write::key)))?;
             let Totals { disk_bytes, last_sequence, position, .. } = totals;
             connection
                 .prepare_cached(

@@ -4,6 +4,7 @@ mod backpressure;
 mod busy_neighbours;
 #[path = "../../../../tests/common/mod.rs"]
 pub mod common;
+mod deduplication;
 mod paging;
 mod removal;
 mod retries;

@@ -4,6 +4,7 @@ use super::*;
 use crate::store::{Insert, MessageId, Position, Row, Store, disk_size};
 use common::{Random, rounds};
 use queuecore::Heap;
+use queuecore::dedup::Deduplicator;
 use queuecore::usage::Usage;
 
 #[test]
@@ -11,11 +12,12 @@ fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
     const COUNT: u64 = 40;
     let queue = open(&TempDir::new()?, "")?.0.broker().any_queue_id()?;
     let budget = Usage::new(Default::default(), &Heap::default())?;
+    let mut deduplicator = Deduplicator::new(DEADLINE, [1; 16], &Default::default(), &Heap::default())?;
+    let mut write = |key| deduplicator.arrive(Some(key), 0, ()).and_then(|it| deduplicator.begin_write(it));
     let insert = |sequence: u64| Insert {
         id: MessageId::new(0, sequence),
         content: vec![0; sequence as usize].into(),
-        keys: [Some([sequence as u8; 16]), None],
-        entries: [None, None],
+        writes: [write([sequence as u8; 16]).unwrap(), None],
         new_queue_name: (sequence == 1).then(|| "/queue/a".into()),
         queue,
         _budget: budget.try_acquire_owned(0).unwrap(),
@@ -40,8 +42,7 @@ fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
             }
         }
         let (totals, mut keys) = (store.totals()?, Vec::new());
-        store
-            .load_keys(|records, _| Ok(keys.extend(records.iter().map(|record| u64::from(record.key[0])))))?;
+        store.load_keys(|records| Ok(keys.extend(records.iter().map(|record| u64::from(record.key[0])))))?;
         let kept = &rows[end.deletes as usize..];
         assert_eq!(totals.position, end, "seed {seed}");
         assert_eq!(totals.disk_bytes, kept.iter().map(|row| row.disk_bytes).sum::<u64>(), "seed {seed}");
