@@ -19,18 +19,18 @@ page_script() {
     page_lines "$1" sh
 }
 
-# new_project DIRECTORY: creates a standalone CMake project that builds examples/history.cpp as the program `broker`.
+# new_project DIRECTORY: creates a standalone CMake project that builds examples/dedup.cpp as the program `broker`.
 # Standard input supplies the last lines of CMakeLists.txt, which add the dependency on queuecore.
 new_project() {
     mkdir -p "$1"
-    cp examples/history.cpp "$1/broker.cpp"
+    cp examples/dedup.cpp "$1/broker.cpp"
     # An installed package must also work with the CMake of the distribution that it is installed on.
     printf '%s\n' 'cmake_minimum_required(VERSION 3.16)' 'project(broker CXX)' \
         'add_executable(broker broker.cpp)' "$(cat)" >"$1/CMakeLists.txt"
 }
 
-# run_broker COMMAND...: runs a build of examples/history.cpp, and compares its output with the `// prints:` comments.
-run_broker() { prints_expected examples/history.cpp "$with_timeout" "$@"; }
+# run_broker COMMAND...: runs a build of examples/dedup.cpp, and compares its output with the `// prints:` comments.
+run_broker() { prints_expected examples/dedup.cpp "$with_timeout" "$@"; }
 
 # build_and_run DIRECTORY [CMAKE OPTION...]: builds a project created by new_project, and checks its program's output.
 build_and_run() {

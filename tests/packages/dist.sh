@@ -66,7 +66,7 @@ for source in tests/c/*.c; do
     pass "aarch64, $source"
 done
 CROSS_COMPILE=aarch64-linux-gnu- check_static_library "$arm/lib/libqueuecore.a"
-aarch64-linux-gnu-g++ -std=c++23 -I"$arm/include" examples/history.cpp "$arm/lib/libqueuecore.a" -o "$scratch/arm-test"
+aarch64-linux-gnu-g++ -std=c++23 -I"$arm/include" examples/dedup.cpp "$arm/lib/libqueuecore.a" -o "$scratch/arm-test"
 run_broker "${on_aarch64[@]}" "$scratch/arm-test"
 pass "aarch64, static library"
 

@@ -1,6 +1,6 @@
 // Runs the steps of "Test your deduplication" in docs/history.md against that page's program.
 #define main example_main
-#include "../history.cpp" // NOLINT(bugprone-suspicious-include)
+#include "../dedup.cpp" // NOLINT(bugprone-suspicious-include)
 #undef main
 
 #include "../../tests/harness/simulated_clock.hpp"
