@@ -76,16 +76,38 @@ groups:
         annotations:
           summary: 'The dispatcher of group {{ $labels.group }} is stalled or overloaded (less than one tick per second)'
 
-      # The deduplication history has reached `max_remembered`.
-      - alert: QueuecoreIdsForgottenEarly
-        expr: rate(queuecore_history_forgotten_early_total[5m]) > 0
+      # A write has been reported as neither stored nor rejected for five minutes, so its producer and all retries of its
+      # message wait. Either the store is down, or the broker has lost track of the write. Raise the 300 if longer write
+      # outages are acceptable.
+      - alert: QueuecoreWriteStaysPending
+        expr: queuecore_dedup_oldest_write_seconds > 300
         labels:
           severity: warning
         annotations:
-          summary: 'Deduplication history {{ $labels.history }} is dropping IDs before they expire, so duplicates may be accepted'
+          summary: 'A write at deduplicator {{ $labels.dedup }} has been pending for {{ $value | humanizeDuration }}'
 
-      # An ID has been neither erased nor forgotten for five minutes, so the retries of its message wait indefinitely. Either
-      # the broker has leaked it, or its write is still pending. Raise the 300 if longer write outages are acceptable.
+      # A deduplicator has reached `max_ids`, or a million copies are waiting for pending writes. The first condition
+      # detects a broker that pauses its producers, and so refuses nothing. It covers five minutes, because expiring IDs
+      # keep making a little room.
+      # False alarm: you use `max_ids` as a rate limit. In that case exclude the deduplicator from both conditions.
+      - alert: QueuecoreDeduplicatorFull
+        expr: min_over_time(queuecore_dedup_room_ids[5m]) == 0 or rate(queuecore_dedup_refusals_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Deduplicator {{ $labels.dedup }} is full, so publishes are refused or their producers are paused'
+
+      # A deduplicator could not allocate memory for an ID, or a raw history has reached `max_remembered`.
+      - alert: QueuecoreIdsForgottenEarly
+        expr: rate(queuecore_dedup_forgotten_total[5m]) > 0 or rate(queuecore_history_forgotten_early_total[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ if $labels.dedup }}Deduplicator {{ $labels.dedup }}{{ else }}Deduplication history {{ $labels.history }}{{ end }} is dropping IDs before they expire, so duplicates may be accepted'
+
+      # An ID in a raw history has been neither erased nor forgotten for five minutes, so the retries of its message wait
+      # indefinitely. Either the broker has leaked it, or its write is still pending. Raise the 300 if longer write outages
+      # are acceptable.
       # False alarm: you keep IDs live until the acknowledgement. In that case exclude the history, as in
       # queuecore_history_oldest_live_seconds{history!="jobs"}.
       - alert: QueuecoreIdStaysLive

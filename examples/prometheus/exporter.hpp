@@ -1,4 +1,4 @@
-// Writes the statistics of groups, read pools, trackers and histories in Prometheus's text format.
+// Writes the statistics of groups, read pools, trackers, deduplicators and raw histories in Prometheus's text format.
 #ifndef EXAMPLE_EXPORTER_HPP
 #define EXAMPLE_EXPORTER_HPP
 
@@ -180,6 +180,29 @@ inline void write_trackers(std::ostream& out, const std::map<std::string, qc_usa
     metrics.write("counter", "refusals_total", &qc_usage_stats::refusals,
                   "Refused attempts. Omits asynchronous admits that queue behind another.");
 }
+
+inline void write_deduplicators(std::ostream& out, const std::map<std::string, qc_dedup_stats>& deduplicators) {
+    using Stats = qc_dedup_stats;
+    const Metrics<Stats> metrics{out, "dedup", deduplicators};
+    const auto oldest_write = [](const Stats& stats) { return static_cast<double>(stats.oldest_write_age_ns) / 1e9; };
+    metrics.write("gauge", "remembered_ids", &Stats::remembered, "IDs of stored messages, including expired ones not yet freed.");
+    metrics.write("gauge", "used_bytes", &Stats::bytes, "Memory in use.");
+    metrics.write("gauge", "unanswered_publishes", &Stats::unanswered, "Publishes whose answers the broker has not taken.");
+    metrics.write("gauge", "pending_writes", &Stats::pending_writes, "Writes whose outcome the broker has not reported.");
+    metrics.write("gauge", "oldest_write_seconds", oldest_write, "Age of the oldest pending write, or 0 if there is none.");
+    metrics.write("counter", "duplicates_total", &Stats::duplicates, "Publishes recognized as copies of another.");
+    metrics.write("counter", "refusals_total", &Stats::refused, "Publishes refused at the limit on IDs or on waiting copies.");
+    metrics.write("counter", "forgotten_total", &Stats::forgotten, "IDs of stored messages dropped for lack of memory.");
+
+    std::map<std::string, Stats> capped;
+    for (const auto& [name, stats] : deduplicators) {
+        if (stats.room != UINT64_MAX) capped.emplace(name, stats);
+    }
+    const Metrics<Stats> caps{out, "dedup", capped};
+    caps.write("gauge", "room_ids", &Stats::room, "IDs that still fit under max_ids. Without that limit, there is no series.");
+}
+
+// The rest of this file is for a broker that uses a raw history instead of a deduplicator.
 
 inline void write_histories(std::ostream& out, const std::map<std::string, qc_history_stats>& histories) {
     const Metrics<qc_history_stats> metrics{out, "history", histories};

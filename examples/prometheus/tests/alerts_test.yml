@@ -17,6 +17,10 @@ tests:
       - {series: 'queuecore_group_ticks_total{group="busy"}', values: 0+600x15 _ _ 0+600x12}
       - {series: 'queuecore_tracker_oldest_request_seconds{tracker="busy"}', values: 0.5x30}
       - {series: 'queuecore_history_forgotten_early_total{history="busy"}', values: 7x15 _ _ 0x12}
+      - {series: 'queuecore_dedup_oldest_write_seconds{dedup="busy"}', values: 0.02x15 _ _ 0.02x12}
+      - {series: 'queuecore_dedup_room_ids{dedup="busy"}', values: 1x15 _ _ 1000x12}
+      - {series: 'queuecore_dedup_refusals_total{dedup="busy"}', values: 7x15 _ _ 0x12}
+      - {series: 'queuecore_dedup_forgotten_total{dedup="busy"}', values: 7x15 _ _ 0x12}
       # Each second, a consumer comes for one stored message.
       - {series: 'queuecore_group_reads_total{group="calm"}', values: 0+60x30}
       - {series: 'queuecore_group_failed_reads_total{group="calm"}', values: 0x30}
@@ -88,6 +92,51 @@ tests:
         exp_alerts:
           - exp_labels: {group: '1', severity: critical}
             exp_annotations: {summary: The dispatcher of group 1 is stalled or overloaded (less than one tick per second)}
+
+  - name: a write stays pending until the store recovers
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_dedup_oldest_write_seconds{dedup="broker"}', values: 0+60x10 0x5}
+    alert_rule_test:
+      - {alertname: QueuecoreWriteStaysPending, eval_time: 5m, exp_alerts: []}
+      - alertname: QueuecoreWriteStaysPending
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {dedup: broker, severity: warning}
+            exp_annotations: {summary: A write at deduplicator broker has been pending for 6m 0s}
+      - {alertname: QueuecoreWriteStaysPending, eval_time: 11m, exp_alerts: []}
+
+  - name: a full deduplicator raises one steady alert although expiring IDs keep making room, and so does one without a cap that refuses copies
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_dedup_room_ids{dedup="pauses"}', values: 900 0 3 0 2 0 4 900x10}
+      - {series: 'queuecore_dedup_refusals_total{dedup="pauses"}', values: 0x17}
+      - {series: 'queuecore_dedup_room_ids{dedup="refuses"}', values: 900 0x5 900x10}
+      - {series: 'queuecore_dedup_refusals_total{dedup="refuses"}', values: 0+50x6 300x10}
+      - {series: 'queuecore_dedup_refusals_total{dedup="uncapped"}', values: 0x4 50x12}
+    alert_rule_test:
+      - alertname: QueuecoreDeduplicatorFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {dedup: pauses, severity: warning}
+            exp_annotations: {summary: 'Deduplicator pauses is full, so publishes are refused or their producers are paused'}
+          - exp_labels: {dedup: refuses, severity: warning}
+            exp_annotations: {summary: 'Deduplicator refuses is full, so publishes are refused or their producers are paused'}
+          - exp_labels: {dedup: uncapped, severity: warning}
+            exp_annotations: {summary: 'Deduplicator uncapped is full, so publishes are refused or their producers are paused'}
+      - {alertname: QueuecoreDeduplicatorFull, eval_time: 13m, exp_alerts: []}
+
+  - name: a deduplicator briefly lacks memory
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_dedup_forgotten_total{dedup="broker"}', values: 0x5 40x10}
+    alert_rule_test:
+      - alertname: QueuecoreIdsForgottenEarly
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {dedup: broker, severity: warning}
+            exp_annotations: {summary: 'Deduplicator broker is dropping IDs before they expire, so duplicates may be accepted'}
+      - {alertname: QueuecoreIdsForgottenEarly, eval_time: 15m, exp_alerts: []}
 
   - name: one burst exceeds max_remembered
     interval: 1m

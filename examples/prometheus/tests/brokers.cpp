@@ -1,6 +1,7 @@
 // Healthy brokers and incidents in simulated time, seen through the manual's exporter.
 // judge.py has the alerts that each must raise.
 #include "consumers.hpp"
+#include "deduplicators.hpp"
 #include "watched.hpp"
 
 namespace {

@@ -40,6 +40,9 @@ HEALTHY: dict[str, list[str]] = {
     "everything_put_back": [],
     "short_write_outage": [],
     "restart_resumes_old_write": [],
+    "dedup_short_write_outage": [],
+    "dedup_without_cap": [],
+    "dedup_just_below_cap": [],
     "large_messages": ["ShortPages"],
     "rare_polls": ["ShortPages"],
     "large_prefetch": ["ProducerWaitsLong"],
@@ -98,6 +101,12 @@ INCIDENTS: dict[str, list[str]] = {
     "hung_consumer_recovers": ["ConsumerStalled"],
     "hung_consumer_is_disconnected": ["ConsumerStalled"],
     "rejecting_consumer_leaves": ["ConsumerStalled"],
+    "dedup_long_write_outage": ["WriteStaysPending"],
+    "dedup_write_is_never_reported": ["WriteStaysPending"],
+    "dedup_refuses_at_cap": ["DeduplicatorFull"],
+    "dedup_pauses_at_cap": ["DeduplicatorFull"],
+    "dedup_burst_between_scrapes": ["DeduplicatorFull"],
+    "dedup_lacks_memory": ["IdsForgottenEarly"],
     "long_write_outage": ["IdStaysLive"],
     "one_id_leaks": ["IdStaysLive"],
     "bytes_released_twice": ["CountIsNegative"],
@@ -128,7 +137,7 @@ def read_series(scrapes: Path, metrics: set[str]) -> dict[str, dict[str, list[st
         series, value = line.rsplit(" ", 1)
         if series == "scrape":
             scrape = int(value)
-        elif series.partition("{")[0] in metrics and (broker := re.search(r'\{(?:group|tracker|history)="(\w+)', series)):
+        elif series.partition("{")[0] in metrics and (broker := re.search(r'\{(?:group|tracker|dedup|history)="(\w+)', series)):
             brokers[broker[1]].setdefault(series, ["stale"] * SCRAPES)[scrape] = value
     return brokers
 

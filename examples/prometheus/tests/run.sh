@@ -31,6 +31,7 @@ run() {
 }
 
 run examples/prometheus/main.cpp >"$work/metrics.txt"
+run examples/prometheus/tests/raw_history.cpp >>"$work/metrics.txt"
 promtool check metrics <"$work/metrics.txt"
 pass "the exporter's text is valid, and follows the conventions for names"
 

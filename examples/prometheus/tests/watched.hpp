@@ -128,11 +128,13 @@ class Watched : public Broker {
             write_stopped_queues(std::cout, {{name, watch_.stopped_queues()}});
             write_trackers(std::cout, {{name, memory.stats()}, {name + "-writes", write_budget.stats()}});
             write_oldest_live_ids(std::cout, {{name, live_ids_.seconds()}});
+            if (dedup_stats) write_deduplicators(std::cout, {{name, dedup_stats()}});
         }
     }
 
     queuecore::Usage write_budget{16 * MiB};
     queuecore::ChronoHistory<> history{std::chrono::minutes(15)};
+    std::function<qc_dedup_stats()> dedup_stats; // empty if the broker has no deduplicator
 
   private:
     StallWatch watch_;
