@@ -270,10 +270,10 @@ impl<R> Deduplicator<R> {
     /// [`Error::Misuse`] if the publish is from another deduplicator.
     pub fn reject(&mut self, publish: impl Into<Publish>) -> Result<()> {
         let Some(slot) = self.open.find(&publish.into())? else { return Ok(()) };
-        match self.open[slot].state {
-            State::Waiting => self.open.answer(slot, Outcome::Rejected),
-            State::Writing { .. } => self.open.end_write(slot, Outcome::Rejected, Outcome::Rejected),
-            State::Copy { .. } | State::Answered(_) | State::Free => {}
+        if self.open[slot].is_writing() {
+            self.open.end_write(slot, Outcome::Rejected, Outcome::Rejected);
+        } else {
+            self.open.answer(slot, Outcome::Rejected);
         }
         Ok(())
     }

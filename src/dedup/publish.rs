@@ -4,7 +4,8 @@ use super::NO_KEY;
 use crate::history::Key;
 
 /// A publish that has arrived. Pass it to [`begin_write`](super::Deduplicator::begin_write), or to
-/// [`reject`](super::Deduplicator::reject). If its connection has been closed, you may also drop it.
+/// [`reject`](super::Deduplicator::reject). You may also drop it if it needs no backpressure, or once you have closed
+/// its connection.
 #[derive(Debug)]
 #[must_use = "pass it to begin_write or reject, or its producer may never get an answer"]
 pub struct Publish {
@@ -15,8 +16,8 @@ pub struct Publish {
 }
 
 impl Publish {
-    /// Returns whether the message may have to be written. If not, it needs no room, so go straight to `begin_write`
-    /// instead of making its producer wait.
+    /// Returns whether the message may have to be written. If not, do not make its producer wait. You may then skip
+    /// `begin_write`, which would return `None`, and its answer comes all the same.
     pub fn needs_backpressure(&self) -> bool {
         self.needs_backpressure
     }

@@ -245,9 +245,16 @@ impl<R> Table<R> {
         }
     }
 
-    /// Answers a `Waiting` slot.
+    /// Answers a `Waiting` slot or a `Copy`, and leaves any other as it is.
     pub(super) fn answer(&mut self, slot: u32, outcome: Outcome) {
-        self.unlink_key(slot);
+        match self[slot].state {
+            State::Waiting => self.unlink_key(slot),
+            State::Copy { original } => {
+                self.change_copies(original, |copies, slots| copies.remove(slots, Kind::State, slot));
+                self.copies -= 1;
+            }
+            State::Writing { .. } | State::Answered(_) | State::Free => return,
+        }
         self.push_answer(slot, outcome);
     }
 
@@ -277,15 +284,7 @@ impl<R> Table<R> {
             }
             self.buckets[bucket].connections.remove(&mut self.slots, Kind::Connection, slot);
             self.slots[slot as usize].is_closed = true;
-            match self[slot].state {
-                State::Waiting => self.answer(slot, Outcome::Closed),
-                State::Copy { original } => {
-                    self.change_copies(original, |copies, slots| copies.remove(slots, Kind::State, slot));
-                    self.copies -= 1;
-                    self.push_answer(slot, Outcome::Closed);
-                }
-                State::Writing { .. } | State::Answered(_) | State::Free => {}
-            }
+            self.answer(slot, Outcome::Closed);
         }
     }
 

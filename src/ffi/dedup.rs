@@ -54,8 +54,8 @@ pub struct qc_dedup_publish {
     /// This field and the next belong to the library.
     pub serial: u64,
     pub slot: u32,
-    /// 1 if the message may have to be written. Otherwise it needs no room, so go straight to qc_dedup_begin_write()
-    /// instead of making its producer wait.
+    /// 1 if the message may have to be written. Otherwise, do not make its producer wait. You may then skip
+    /// qc_dedup_begin_write(), which would return QC_ERR_NOT_FOUND, and its answer comes all the same.
     pub needs_backpressure: i32,
 }
 

@@ -1,4 +1,4 @@
-// Scenarios for the advice in docs/history.md.
+// Scenarios for the advice on the raw history in docs/reference.md.
 #ifndef MANUAL_ADVICE_DEDUPLICATION_HPP
 #define MANUAL_ADVICE_DEDUPLICATION_HPP
 
