@@ -5,7 +5,8 @@
 // 2. One call numbers a durable message, pushes it and submits its write, so all three orders agree.
 // 3. The write budget counts a message until its write has an outcome, and the disk quota until it is deleted. The
 //    budget also counts a publish that needs no write while its confirm has to wait, so that those are bounded too.
-// 4. A duplicate is confirmed only after its original has been stored, but does not hold back later messages.
+// 4. A publish gets its outcome only from a deduplicator's answer, and each call that can produce answers is followed by
+//    send_answers(). A duplicate of a pending write thus waits for that write, but does not hold back later messages.
 #ifndef EXAMPLE_BROKER_PRODUCERS_HPP
 #define EXAMPLE_BROKER_PRODUCERS_HPP
 
@@ -45,25 +46,22 @@ class Producers {
             core_.answer(std::move(confirm), Outcome::unknown);
             return false;
         }
+        // With a shared deduplicator, a transient message could stand in for a durable one and then be lost, and a burst of
+        // them could use up max_ids.
+        Deduplication& ids = durability == Durability::transient ? transient_ids_ : deduplication_;
+        const auto queue = core_.find(queue_id);
+        const Ticket ticket(producer->second.line, std::move(confirm));
+        const qc_dedup_publish handle = ids.arrive(queue ? ids.key_of(*queue, body->id) : qc_key{}, id, {ticket, queue_id});
         std::deque<Publish>& held = producer->second.held;
-        const bool is_transient = durability == Durability::transient;
-        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), {producer->second.line, std::move(confirm)}, is_transient});
+        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), ticket, ids, handle});
         if (core_.is_stopping) {
             drop_held(producer->second);
             return false;
         }
-        const auto queue = core_.find(queue_id);
-        if (queue) publish.key = ids_of(publish).key_of(*queue, publish.body->id);
-        if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) {
-            // The original may have been stored before the limit was lowered.
-            if (original_of(publish) == Original::stored) decide_as_duplicate(publish);
-            else decide(publish, Outcome::rejected);
-        }
-        if (held.size() == 1 && advance(id, producer->second)) return true;
-        // The wait could outlast the deduplication window.
-        if (original_of(publish) == Original::stored) decide_as_duplicate(publish);
-        else if (publish.key) publish.is_copy_stored = ids_of(publish).watch(*publish.key);
-        return false;
+        if (!handle.needs_backpressure) publish.body = nullptr;
+        else if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) reject(publish, Outcome::rejected);
+        send_answers(ids, Outcome::unknown);
+        return held.size() == 1 && advance(id, producer->second);
     }
 
     /// Call it when the connection closes. Its waiting messages are dropped, and their outcome is `unknown`.
@@ -82,22 +80,25 @@ class Producers {
         }
     }
 
+    /// Resumes the producers that wait at max_ids. Call it after the deduplicators have ticked.
+    void on_timer() {
+        for (const ProducerId id : std::exchange(waiting_for_ids_, {})) {
+            if (producers_.contains(id) && !core_.is_stopping) continue_with(id);
+        }
+    }
+
     void stop() {
         for (auto& producer : producers_) drop_held(producer.second);
     }
 
   private:
-    using Original = Deduplication::Original;
-
     struct Publish {
         qc_queue_id queue;
-        Body body; // null once it has an outcome
+        Body body; // null once only its confirm remains
         Ticket ticket;
-        bool is_transient;
-        std::optional<qc_key> key{};
-        std::optional<Outcome> outcome{}; // set if it needs no write
+        Deduplication& ids;
+        qc_dedup_publish handle;
         queuecore::Reservation disk{}, disk_mirror{}, budget{};
-        std::shared_ptr<const bool> is_copy_stored{}; // set if it has a key and has had to wait
     };
 
     struct Producer {
@@ -113,52 +114,64 @@ class Producers {
     static constexpr std::uint64_t budget_for_confirm = 256; // its ticket and its callbacks
     static std::uint64_t budget_for(const Body& body) { return size_of(body) + sizeof(Change); }
 
-    static void decide(Publish& publish, Outcome outcome) {
-        publish.outcome = outcome;
+    // `failure` is the outcome of any publish that the last call has rejected.
+    void send_answers(Deduplication& ids, Outcome failure) {
+        while (const auto answer = ids.next_answer()) {
+            const auto& [ticket, queue] = answer->reply;
+            if (!answer->is_stored) ticket.answer(core_, answer->is_refused ? Outcome::unknown : failure);
+            else ticket.answer(core_, core_.group.contains(queue) ? Outcome::stored : Outcome::rejected); // or deleted with its queue
+        }
+    }
+
+    // Calls `submit` unless the message is a duplicate.
+    template <typename Submit>
+    void write(Publish& publish, Submit submit) {
+        publish.ids.begin_write(publish.handle, submit);
         publish.body = nullptr;
-        publish.key.reset();
-        publish.is_copy_stored = nullptr;
+        send_answers(publish.ids, Outcome::unknown);
     }
 
-    void decide_as_duplicate(Publish& publish) const {
-        ids_of(publish).count_duplicate();
-        decide(publish, Outcome::stored);
-    }
-
-    // With a shared history, a transient message could stand in for a durable one and then be lost, and a burst of them
-    // could push out the durable IDs.
-    Deduplication& ids_of(const Publish& publish) const { return publish.is_transient ? transient_ids_ : deduplication_; }
-
-    Original original_of(const Publish& publish) const {
-        if (publish.is_copy_stored && *publish.is_copy_stored) return Original::stored;
-        return ids_of(publish).original_of(publish.key);
+    // A publish that already has an outcome keeps it.
+    void reject(Publish& publish, Outcome outcome) {
+        publish.ids.reject(publish.handle);
+        publish.body = nullptr;
+        send_answers(publish.ids, outcome);
     }
 
     void drop_held(Producer& producer) {
         if (producer.request) producer.tracker->cancel(*producer.request); // if it is too late, admit() cleans up
         producer.request.reset();
         if (!producer.held.empty()) transients_.cancel_wait(producer.held.front().queue, producer.spill_wait);
-        for (const Publish& publish : producer.held) publish.ticket.answer(core_, publish.outcome.value_or(Outcome::unknown));
+        for (Publish& publish : producer.held) reject(publish, Outcome::unknown);
         producer.held.clear();
     }
 
-    // Handles the producer's messages in order. Returns false if one has to wait.
+    // Handles the producer's messages in order. Returns false if one has to wait, and starts again with it afterwards.
     bool advance(ProducerId id, Producer& producer) {
         for (; !producer.held.empty(); producer.held.pop_front()) {
             Publish& next = producer.held.front();
             const auto queue = core_.find(next.queue);
-            const Original original = original_of(next); // again after every wait
-            if (!queue && !next.outcome) decide(next, Outcome::rejected);
-            else if (original == Original::stored) decide_as_duplicate(next);
+            if (!queue) reject(next, Outcome::rejected);
+            if (next.ticket.has_outcome()) next.body = nullptr; // another copy has been stored during a wait
 
-            const bool is_new = !next.outcome && original == Original::none;
-            if (is_new && next.is_transient && !accept_transient(id, producer, *queue)) return false;
-            const bool needs_write = is_new && !next.is_transient;
-            if (!(needs_write ? admit_write(id, producer) : admit_confirm(id, producer))) return false;
-            if (needs_write) accept(*queue, next);
-            else confirm_without_write(next);
+            bool is_submitted = false;
+            if (next.body && !admit_id(id, next)) return false;
+            if (next.body && &next.ids == &transient_ids_ && !accept_transient(id, producer, *queue)) return false;
+            if (next.body) {
+                if (!admit_write(id, producer)) return false;
+                write(next, [&](const qc_dedup_write& pending) { accept(*queue, next, pending), is_submitted = true; });
+            }
+            if (!is_submitted && !admit_confirm(id, producer)) return false;
         }
         return true;
+    }
+
+    // At max_ids, a new ID waits for an old one to expire. That can take a whole window, so it holds no bytes meanwhile.
+    bool admit_id(ProducerId id, Publish& publish) {
+        if (publish.body->id.empty() || publish.ids.stats().room > 0) return true;
+        for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->release();
+        waiting_for_ids_.push_back(id);
+        return false;
     }
 
     // The quota comes first, so that a full disk does not tie up the budget.
@@ -169,7 +182,6 @@ class Producers {
 
     bool admit_to_disk(ProducerId id, Producer& producer) {
         Publish& next = producer.held.front();
-        if (!next.disk) next.budget.release(); // from admit_confirm(), if its original has failed since then
         if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
         if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
         return true;
@@ -184,20 +196,25 @@ class Producers {
         });
         if (producer.spill_wait != 0) return false;
         Publish& next = producer.held.front();
-        next.disk.detach();
-        next.disk_mirror.detach();
-        transients_.push(queue, next.body);
-        if (next.key) transient_ids_.end_write(*next.key, transient_ids_.begin_write(*next.key), Outcome::stored);
-        decide(next, Outcome::stored);
+        write(next, [&](const qc_dedup_write& pending) {
+            next.disk.detach();
+            next.disk_mirror.detach();
+            transients_.push(queue, next.body);
+            transient_ids_.stored(pending);
+        });
         return true;
     }
 
+    // For a publish that needs no write. Only its confirm may have to wait, so the producer's later messages can still
+    // join the same commit as its original.
     bool admit_confirm(ProducerId id, Producer& producer) {
         Publish& next = producer.held.front();
         next.disk.release();
         next.disk_mirror.release();
-        const bool is_confirmed_at_once = next.outcome && next.ticket.is_next();
-        return is_confirmed_at_once || admit(id, producer, core_.write_budget, budget_for_confirm, &Publish::budget);
+        if (!next.ticket.is_confirmed() && !admit(id, producer, core_.write_budget, budget_for_confirm, &Publish::budget)) return false;
+        next.budget.shrink_to(budget_for_confirm);
+        next.ticket.keep(std::move(next.budget));
+        return true;
     }
 
     // Returns true once the oldest message's `slot` holds the bytes. Otherwise, continue_with() runs when it does.
@@ -231,42 +248,30 @@ class Producers {
         });
     }
 
-    // A duplicate of a pending write gets the outcome of that write. Only its confirm waits, so the producer's later
-    // messages can still join the same commit.
-    void confirm_without_write(Publish& publish) {
-        publish.budget.shrink_to(budget_for_confirm);
-        publish.ticket.keep(std::move(publish.budget));
-        if (publish.outcome) return publish.ticket.answer(core_, *publish.outcome);
-        deduplication_.count_duplicate();
-        deduplication_.follow(*publish.key, [this, id = publish.queue, ticket = publish.ticket](Outcome outcome) {
-            ticket.answer(core_, outcome == Outcome::stored && !core_.find(id) ? Outcome::rejected : outcome);
-        });
-    }
-
-    void accept(Queue& queue, Publish& publish) {
+    void accept(Queue& queue, Publish& publish, const qc_dedup_write& pending) {
         const std::uint64_t sequence = ++queue.last_sequence;
         core_.last_sequence = std::max(core_.last_sequence, sequence);
         core_.group.push(queue.id, sequence, size_of(publish.body), publish.body, owning::Write::uncommitted);
-        const qc_entry entry = publish.key ? deduplication_.begin_write(*publish.key) : 0;
         // The bytes stay counted, until finish() or the message's delete releases them.
         for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->detach();
         core_.store_name(queue);
-        auto on_done = [this, id = queue.id, entry, ticket = std::move(publish.ticket)](const Insert& insert, Outcome outcome) {
-            ticket.answer(core_, finish(id, insert, entry, outcome)); // the publisher confirm
-        };
-        core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), publish.key}, std::move(on_done));
+        const auto key = publish.body->id.empty() ? std::nullopt : std::optional(pending.key);
+        auto on_done = [this, id = queue.id, pending](const Insert& insert, Outcome outcome) { finish(id, insert, pending, outcome); };
+        core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), key}, std::move(on_done));
     }
 
-    Outcome finish(qc_queue_id id, const Insert& insert, qc_entry entry, Outcome outcome) {
+    void finish(qc_queue_id id, const Insert& insert, const qc_dedup_write& pending, Outcome outcome) {
         core_.write_budget.decrease(budget_for(insert.body));
         if (outcome != Outcome::stored) core_.disk.release(disk_size_of(insert.body));
-        if (insert.key) deduplication_.end_write(*insert.key, entry, outcome);
-        const auto queue = core_.find(id);
-        if (!queue) return outcome == Outcome::stored ? Outcome::rejected : outcome; // it is deleted with its queue
-        queue->last_committed = insert.sequence;
-        if (outcome == Outcome::stored) core_.group.committed(id, insert.sequence);
-        else core_.group.aborted(id, insert.sequence);
-        return outcome;
+        if (const auto queue = core_.find(id)) {
+            queue->last_committed = insert.sequence;
+            if (outcome == Outcome::stored) core_.group.committed(id, insert.sequence);
+            else core_.group.aborted(id, insert.sequence);
+        }
+        // After `unknown`, the message may be in the store. But the broker has then stopped, and accepts no retry.
+        if (outcome == Outcome::stored) deduplication_.stored(pending);
+        else deduplication_.reject(pending);
+        send_answers(deduplication_, outcome); // the publisher confirms
     }
 
     Core& core_;
@@ -274,6 +279,7 @@ class Producers {
     Transients& transients_;
     Deduplication& transient_ids_;
     std::map<ProducerId, Producer> producers_;
+    std::vector<ProducerId> waiting_for_ids_;
     ProducerId last_id_ = 0;
 };
 

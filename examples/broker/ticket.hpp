@@ -7,7 +7,7 @@
 
 namespace example {
 
-/// The place of one publish in its producer's line of confirms. Do not use it, or a copy of it, after answer().
+/// The place of one publish in its producer's line of confirms. Copies refer to the same place.
 class Ticket {
   public:
     struct Place {
@@ -15,28 +15,39 @@ class Ticket {
         std::optional<Outcome> outcome{};
         queuecore::Reservation budget{};
     };
-    using Line = std::deque<Place>; // it keeps its elements in place while its ends change
+    struct Line {
+        std::deque<Place> places;
+        std::uint64_t confirmed = 0; // how many places have left the front
+    };
 
-    Ticket(std::shared_ptr<Line> line, Confirm confirm) : line_(std::move(line)), place_(&line_->emplace_back(Place{std::move(confirm)})) {}
+    Ticket(std::shared_ptr<Line> line, Confirm confirm) : line_(std::move(line)), number_(line_->confirmed + line_->places.size()) {
+        line_->places.push_back({std::move(confirm)});
+    }
 
-    /// Returns whether all earlier publishes have been confirmed.
-    bool is_next() const { return place_ == &line_->front(); }
+    /// Returns whether this publish and all earlier ones have their outcomes.
+    bool is_confirmed() const { return number_ < line_->confirmed; }
+    bool has_outcome() const { return is_confirmed() || place().outcome; }
 
     /// Releases the bytes when this publish is confirmed.
-    void keep(queuecore::Reservation budget) const { place_->budget = std::move(budget); }
+    void keep(queuecore::Reservation budget) const {
+        if (!is_confirmed()) place().budget = std::move(budget);
+    }
 
+    /// Call it once.
     void answer(Core& core, Outcome outcome) const {
-        place_->outcome = outcome;
-        for (; !line_->empty(); line_->pop_front()) {
-            Place& next = line_->front();
+        place().outcome = outcome;
+        for (auto& [places, confirmed] = *line_; !places.empty(); places.pop_front(), ++confirmed) {
+            Place& next = places.front();
             if (!next.outcome) return;
             core.answer(std::move(next.confirm), *next.outcome);
         }
     }
 
   private:
+    Place& place() const { return line_->places[number_ - line_->confirmed]; }
+
     std::shared_ptr<Line> line_; // it can outlive the producer
-    Place* place_;
+    std::uint64_t number_;
 };
 
 } // namespace example

@@ -52,8 +52,8 @@ class KeyLog {
         return std::chrono::nanoseconds(database_.number("SELECT time FROM keys ORDER BY total DESC LIMIT 1"));
     }
 
-    /// Receives the keys of one commit, and the present time on the clock of their records.
-    using Restore = std::function<void(const std::vector<qc_record>& records, std::int64_t now)>;
+    /// Receives the keys of one commit, with wall-clock times.
+    using Restore = std::function<void(const std::vector<qc_record>& records)>;
 
     /// Passes the keys that are still within the window to `restore`, oldest first.
     void load(const Restore& restore) {
@@ -73,7 +73,7 @@ class KeyLog {
                 std::memcpy(&records[i].key, bytes.data() + i * sizeof(qc_key), sizeof(qc_key));
                 records[i].inserted_at = times.back();
             }
-            restore(records, now);
+            restore(records);
             times.pop_back();
             return !times.empty();
         };

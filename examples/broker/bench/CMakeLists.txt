@@ -1,4 +1,4 @@
 # Part of benches/CMakeLists.txt.
 add_executable(bench-broker main.cpp)
-# benches/compare.sh links this itself. Compiling it here finds a broken include.
-add_library(broker-instructions OBJECT instructions.cpp)
+# benches/compare.sh links these itself. Compiling them here finds a broken include.
+add_library(broker-compared OBJECT instructions.cpp message_rate.cpp)

@@ -95,8 +95,8 @@ TEST_CASE("a_duplicate_is_not_confirmed_if_its_original_is_not_stored") {
     rig.subscribe("q");
     publish_orders(rig, "q", 1, 1); // its ID was forgotten, so a copy that fits is stored
     rig.wait_for_stored(2);
-    CHECK_EQUAL(rig.broker->history_stats().live, 0);
-    CHECK_EQUAL(rig.broker->history_stats().duplicates, 2);
+    CHECK_EQUAL(rig.broker->dedup_stats().unanswered, 0);
+    CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 2);
     rig.expect_deliveries("q", 1, 1);
 }
 

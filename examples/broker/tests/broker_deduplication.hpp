@@ -26,10 +26,10 @@ TEST_CASE("each_filtered_retry_counts_as_one_duplicate") {
         }
     });
     rig.wait_for_stored(10);
-    CHECK_EQUAL(rig.broker->history_stats().duplicates, 2);
+    CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 2);
     for (int retry = 0; retry < 500; ++retry) rig.publish("q", order(3));
-    CHECK_EQUAL(rig.broker->history_stats().duplicates, 502);
-    CHECK_EQUAL(rig.broker->transient_history_stats().duplicates, 2);
+    CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 502);
+    CHECK_EQUAL(rig.broker->transient_dedup_stats().duplicates, 2);
 }
 
 TEST_CASE("copies_that_both_waited_for_the_budget_are_stored_once") {
@@ -54,11 +54,11 @@ TEST_CASE("a_retry_does_not_outwait_its_deduplication_window") {
         const ProducerId producer = rig.broker->producers().add([] {});
         for (const int number : {2, 1}) rig.broker->producers().publish(producer, rig.id("q"), order(number), rig.count_outcome());
     });
-    wait_until([&] { return rig.broker->history_stats().remembered == 0; });
+    wait_until([&] { return rig.broker->dedup_stats().remembered == 0; });
     rig.repair_inserts();
     rig.wait_for_stored(5);
     CHECK_EQUAL(rig.count_rows(), 3);
-    CHECK_EQUAL(rig.broker->history_stats().duplicates, 2);
+    CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 2);
 }
 
 // One copy waits behind another message while its original is pending, and one waits at the quota beside its original.
@@ -77,7 +77,7 @@ TEST_CASE("waiting_copies_are_duplicates_even_after_the_window") {
     Client client(rig, "q", 1);
     for (int sequence = 1; sequence <= 3; ++sequence) {
         wait_until([&] { return rig.stored >= sequence && rig.broker->delivery_stats().delivered == std::uint64_t(sequence); });
-        wait_until([&] { return rig.broker->history_stats().remembered == 0; });
+        wait_until([&] { return rig.broker->dedup_stats().remembered == 0; });
         client.ack(sequence, sequence);
     }
     rig.wait_for_stored(5);
@@ -105,12 +105,12 @@ TEST_CASE("a_retry_is_still_a_duplicate_after_the_size_limit_was_lowered") {
     rig.wait_for_stored(2);
 }
 
-TEST_CASE("a_backlog_keeps_no_id_live") {
+TEST_CASE("a_backlog_keeps_no_publish_open") {
     Rig rig;
     publish_orders(rig, "q", 1, 20);
     rig.wait_for_stored(20);
-    CHECK_EQUAL(rig.broker->history_stats().live, 0);
-    CHECK_EQUAL(rig.broker->history_stats().remembered, 20);
+    CHECK_EQUAL(rig.broker->dedup_stats().unanswered, 0);
+    CHECK_EQUAL(rig.broker->dedup_stats().remembered, 20);
 }
 
 TEST_CASE("expired_ids_leave_memory_at_once_and_the_store_with_the_next_key") {
@@ -119,7 +119,7 @@ TEST_CASE("expired_ids_leave_memory_at_once_and_the_store_with_the_next_key") {
     rig.restart();
     publish_orders(rig, "q", 1, 3);
     rig.wait_for_stored(3);
-    wait_until([&] { return rig.broker->history_stats().remembered == 0; });
+    wait_until([&] { return rig.broker->dedup_stats().remembered == 0; });
     rig.sql({"UPDATE keys SET time = time - 10000000000"});
     rig.publish("q", order(1));
     rig.wait_for_stored(4);
@@ -127,18 +127,59 @@ TEST_CASE("expired_ids_leave_memory_at_once_and_the_store_with_the_next_key") {
     CHECK_EQUAL(rig.count_rows("keys"), 1);
 }
 
-TEST_CASE("remembered_ids_are_capped_in_memory_and_in_the_store") {
+TEST_CASE("at_max_ids_only_new_ids_wait_and_no_window_is_shortened") {
+    for (const bool restarts : {false, true}) {
+        Rig rig;
+        rig.limits.max_ids = 100;
+        rig.restart();
+        rig.flood("q", 1, 100);
+        rig.wait_for_stored(100);
+        if (restarts) rig.restart();
+        const std::uint64_t disk_bytes = rig.broker->disk_quota().bytes();
+        CHECK(rig.start_publish("q", order(101)).valid());
+        rig.pass_ticks(3);
+        CHECK_EQUAL(rig.broker->disk_quota().bytes(), disk_bytes);
+        rig.flood("q", 1, 100);
+        rig.publish("q", make_body("", "no ID"));
+        rig.wait_for_stored(201);
+        CHECK_EQUAL(rig.count_rows(), 101);
+        CHECK_EQUAL(rig.broker->dedup_stats().unanswered, 1);
+    }
+}
+
+TEST_CASE("producers_at_max_ids_resume_when_ids_expire") {
     Rig rig;
+    rig.limits.id_window = 1s;
     rig.limits.max_ids = 100;
     rig.restart();
-    rig.flood("q", 1, 1000);
-    rig.wait_for_stored(1000);
-    CHECK_EQUAL(rig.broker->history_stats().remembered, 100);
+    rig.flood("q", 1, 150);
+    rig.flood("q", 151, 250);
+    rig.wait_for_stored(250);
+    CHECK_EQUAL(rig.count_rows(), 250);
+    CHECK_EQUAL(rig.broker->dedup_stats().refused, 0);
     CHECK_AT_MOST(rig.number("SELECT sum(length(keys)) / 16 FROM keys"), 100 + 16); // plus part of one commit
+}
+
+TEST_CASE("a_producer_that_leaves_at_max_ids_leaves_nothing_behind") {
+    Rig rig;
+    rig.limits.max_ids = 1;
     rig.restart();
-    rig.flood("q", 901, 1000);
-    rig.wait_for_stored(1100);
-    CHECK_EQUAL(rig.count_rows(), 1000);
+    rig.run([&] {
+        Producers& producers = rig.broker->producers();
+        const ProducerId producer = producers.add([] {});
+        CHECK(producers.publish(producer, rig.id("q"), order(1), rig.count_outcome()));
+        CHECK(!producers.publish(producer, rig.id("q"), order(2), rig.count_outcome()));
+        producers.remove(producer);
+    });
+    wait_until([&] { return rig.stored == 1 && rig.unknown == 1; });
+    rig.pass_ticks(2);
+    CHECK_EQUAL(rig.broker->dedup_stats().unanswered, 0);
+    CHECK_EQUAL(rig.broker->write_budget().bytes(), 0);
+}
+
+TEST_CASE("the_default_max_ids_sustains_30000_ids_per_second") {
+    const StoreLimits limits;
+    CHECK_AT_MOST(30'000, limits.max_ids / limits.id_window.count());
 }
 
 TEST_CASE("messages_without_an_id_are_never_duplicates") {

@@ -98,7 +98,7 @@ TEST_CASE("a_producer_that_leaves_just_after_its_grant_leaks_no_quota") {
     rig.purge("q", [&](Outcome) { rig.broker->producers().remove(producer); }); // runs before the grant's event
     wait_until([&] { return rig.unknown == 2; });
     rig.expect_empty_store();
-    CHECK_EQUAL(rig.broker->history_stats().live, 0);
+    CHECK_EQUAL(rig.broker->dedup_stats().unanswered, 0);
     rig.subscribe("q");
     publish_orders(rig, "q", 2, 3); // neither resend is taken for a duplicate
     rig.expect_deliveries("q", 2, 3);

@@ -31,7 +31,7 @@ struct Rig : Fixture {
     }
     // Something else has taken most of the store's room, so it fills before the quota does.
     void limit_store_to(std::uint64_t bytes) {
-        limits = {16 << 20, limits.id_window, 100};
+        limits = {16 << 20, limits.id_window, 10'000};
         options.disk_quota = 2 << 20;
         sql({"CREATE TABLE ballast AS SELECT zeroblob(" + std::to_string(limits.max_bytes - bytes) + ")"});
         restart();

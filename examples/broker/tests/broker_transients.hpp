@@ -258,15 +258,16 @@ TEST_CASE("transient_deletes_that_are_stuck_are_reported_as_a_stalled_write") {
     wait_until([&] { return rig.broker->stalls().longest()[1].duration >= 1s; });
 }
 
-TEST_CASE("transient_ids_do_not_push_out_durable_ones") {
+TEST_CASE("transient_ids_at_their_cap_do_not_pause_durable_producers") {
     TransientRig rig;
     rig.limits.max_ids = 50;
     rig.restart();
-    rig.send_and_wait("a", 1, 1, 1);
-    rig.send_and_wait("b", 1, 200);
+    rig.send_and_wait("b", 1, 50);
+    rig.send("b", 51, 51);
     rig.send_and_wait("a", 1, 1, 1);
     CHECK_EQUAL(rig.count_rows(), 1);
-    CHECK_EQUAL(rig.broker->transient_history_stats().forgotten_early, 150);
+    CHECK_EQUAL(rig.broker->transient_dedup_stats().remembered, 50);
+    CHECK_EQUAL(rig.broker->transient_dedup_stats().unanswered, 1);
 }
 
 TEST_CASE("transient_expiry_does_not_wait_for_a_stuck_write_and_is_not_undone_by_it") {
