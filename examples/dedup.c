@@ -1,51 +1,90 @@
+// Deduplicates the publishes to a durable queue, whose store commits at once, and keeps the IDs across a restart.
 #include <queuecore.h>
+
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
-#define SECOND 1000000000LL
+static const qc_key secret = {{42}}; // in a broker: 16 bytes from getrandom(), generated once and stored
 
-static const qc_key secret = {{42}}; /* in a broker: 16 bytes from getrandom(), generated once and stored */
+// Stands in for your store.
+static struct {
+    bool is_down;
+    int messages;
+    char receipts[1024];
+    size_t receipt_bytes;
+} store;
 
-/* Returns the answer to the producer. `now` is in nanoseconds of a monotonic clock. */
-static const char *publish(qc_history *history, const char *queue, const char *id, int64_t now, bool write_succeeds) {
-    qc_key queue_secret, key; /* IDs are unique per queue, so each queue has its own secret */
-    qc_lookup lookup;
-    if (id[0] == '\0') return write_succeeds ? "stored" : "rejected"; /* a message without an ID gets no key */
-    /* The value 7 is yours, for example the message's sequence number. The window starts at the earlier of the two times,
-     * which differ only for messages from elsewhere. */
-    if (qc_key_from_bytes(queue, strlen(queue), &secret, &queue_secret) != QC_OK ||
-        qc_key_from_bytes(id, strlen(id), &queue_secret, &key) != QC_OK ||
-        qc_history_insert(history, &key, 7, now, now, &lookup) != QC_OK) {
-        return "rejected"; /* it is no duplicate; qc_last_error() has the reason, such as a full history */
+// Stores a message and its receipt in one transaction. If it returns false, it has certainly stored neither.
+static bool commit(const char *body, const void *receipt, size_t size) {
+    if (store.is_down || size > sizeof store.receipts - store.receipt_bytes) return false;
+    memcpy(store.receipts + store.receipt_bytes, receipt, size);
+    store.receipt_bytes += size;
+    store.messages += 1;
+    printf("stored \"%s\"\n", body);
+    return true;
+}
+
+static void reply(uint64_t connection, uint64_t tag, bool is_confirmed) {
+    printf("connection %d, copy %d: %s\n", (int)connection, (int)tag, is_confirmed ? "confirmed" : "rejected");
+}
+
+// A broker also calls qc_dedup_tick() every 10 to 100 ms, and qc_dedup_close() when a connection closes.
+static qc_dedup *start(void) {
+    qc_dedup *dedup = NULL;
+    if (qc_dedup_create(300 * INT64_C(1000000000), &secret, NULL, &dedup) == QC_OK &&
+        qc_dedup_load(dedup, store.receipts, store.receipt_bytes, NULL) == QC_OK) {
+        return dedup;
     }
-    if (lookup.before == QC_LIVE) return "pending"; /* give this copy the outcome of the original's write */
-    if (lookup.before == QC_REMEMBERED) return "duplicate";
+    fprintf(stderr, "%s\n", qc_last_error());
+    qc_dedup_destroy(dedup);
+    return NULL;
+}
 
-    /* Write the message here, and save its key with it for restarts. Meanwhile, the ID is live and never expires. */
-    if (write_succeeds) qc_history_erase(history, lookup.entry);
-    else qc_history_forget_key(history, &key, &lookup); /* or the retry of a lost message would be confirmed and dropped */
-    return write_succeeds ? "stored" : "rejected";
+static void on_publish(qc_dedup *dedup, uint64_t connection, uint64_t tag, const char *id, const char *body) {
+    const char *queue = "orders", *producer = "shop-1";
+    qc_key key;
+    qc_dedup_publish publish;
+    if (qc_dedup_key_of(dedup, queue, strlen(queue), producer, strlen(producer), id, strlen(id), body, strlen(body), &key) != QC_OK ||
+        qc_dedup_arrive(dedup, &key, connection, tag, &publish) != QC_OK) {
+        reply(connection, tag, false); // only in this case does the publish get no answer
+        return;
+    }
+
+    // If publish.needs_backpressure is set, a broker waits here until there is room for the message.
+    qc_dedup_write write;
+    if (qc_dedup_begin_write(dedup, publish, &write) == QC_OK) {
+        char receipt[QC_DEDUP_RECEIPT_BYTES(1)];
+        size_t size = 0;
+        const bool is_stored = qc_dedup_receipt(&write, 1, receipt, sizeof receipt, &size) == QC_OK && commit(body, receipt, size);
+        if (is_stored) qc_dedup_stored(dedup, &write);
+        else qc_dedup_reject(dedup, publish);
+    }
+
+    qc_dedup_answer answer;
+    while (qc_dedup_next_answer(dedup, &answer) == QC_OK) {
+        if (!answer.is_closed) reply(answer.connection, answer.token, answer.is_stored);
+    }
 }
 
 int main(void) {
-    qc_history *history;
-    int more = 1;
+    qc_dedup *dedup = start();
+    if (dedup == NULL) return 1;
+    store.is_down = true;
+    on_publish(dedup, 7, 1, "order-113", "two pizzas");
+    store.is_down = false;
+    on_publish(dedup, 7, 2, "order-113", "two pizzas");
 
-    /* Remember each message ID for 300 seconds. */
-    if (qc_history_create(300 * SECOND, NULL, &history) != QC_OK) return puts(qc_last_error()), 1;
-    puts(publish(history, "orders", "order-113", 0, false));
-    puts(publish(history, "orders", "order-113", 10 * SECOND, true));
-    puts(publish(history, "orders", "order-113", 20 * SECOND, true)); /* the producer has missed the confirm */
-
-    /* Free the memory of old IDs from a timer, whether or not messages arrive. */
-    while (more) qc_history_gc(history, 400 * SECOND, 1000, NULL, &more);
-    puts(publish(history, "orders", "order-113", 400 * SECOND, true));
-
-    qc_history_destroy(history);
+    qc_dedup_destroy(dedup); // the broker restarts, and the producer has missed the confirm
+    dedup = start();
+    if (dedup == NULL) return 1;
+    on_publish(dedup, 8, 3, "order-113", "two pizzas");
+    printf("%d stored\n", store.messages);
+    qc_dedup_destroy(dedup);
     return 0;
 }
-// prints: rejected
-// prints: stored
-// prints: duplicate
-// prints: stored
+// prints: connection 7, copy 1: rejected
+// prints: stored "two pizzas"
+// prints: connection 7, copy 2: confirmed
+// prints: connection 8, copy 3: confirmed
+// prints: 1 stored

@@ -1,35 +1,70 @@
-//! Detects a retried publish within the deduplication window.
+//! Deduplicates the publishes to a durable queue, whose store commits at once, and keeps the IDs across a restart.
 
-use queuecore::Heap;
-use queuecore::history::{History, Options, key_from_bytes};
+use queuecore::dedup::{Deduplicator, Options, receipt};
+use queuecore::{Heap, Result};
 use std::time::Duration;
 
-/// Times are nanoseconds of your monotonic clock.
-const MINUTE: i64 = 60_000_000_000;
+/// In a broker: random bytes, generated once and stored.
+const SECRET: [u8; 16] = [42; 16];
 
-fn main() -> queuecore::Result<()> {
-    // This heap returns the memory of expired IDs to the operating system.
-    let mut history = History::with_window(Duration::from_secs(300), &Options::default(), &Heap::system()?)?;
-    let secret = [42; 16]; // in a broker: random bytes, generated once and stored
-    // IDs are unique per queue, so each queue has its own secret. A message without an ID gets no key.
-    let key = key_from_bytes(b"order-113", &key_from_bytes(b"orders", &secret));
+/// Stands in for your store.
+#[derive(Default)]
+struct Store {
+    is_down: bool,
+    messages: Vec<Vec<u8>>,
+    receipts: Vec<u8>,
+}
 
-    for (now, write_succeeds) in [(0, false), (MINUTE, true), (2 * MINUTE, true), (7 * MINUTE, true)] {
-        let lookup = history.insert(&key, 0, now, now)?; // after an error, such as a full history, reject the message
-        if lookup.is_duplicate() {
-            println!("duplicate"); // if the original is still live, wait for the outcome of its write
-        } else if write_succeeds && let Some(entry) = lookup.entry {
-            history.erase(entry)?; // only once the message and its key are stored
-            println!("stored");
-        } else {
-            history.forget_key(&key); // or the retry of a lost message would be confirmed and dropped
-            println!("rejected");
+impl Store {
+    /// Stores a message and its receipt in one transaction. If it returns false, it has certainly stored neither.
+    fn commit(&mut self, body: &[u8], receipt: &[u8]) -> bool {
+        if !self.is_down {
+            self.messages.push(body.to_vec());
+            self.receipts.extend(receipt);
         }
-        history.gc(now, 1000); // a broker calls this from a timer
+        !self.is_down
+    }
+}
+
+/// A broker also calls `tick` every 10 to 100 ms, and `close` when a connection closes.
+fn start(store: &Store) -> Result<Deduplicator<u64>> {
+    let mut dedup =
+        Deduplicator::new(Duration::from_secs(300), SECRET, &Options::default(), &Heap::default())?;
+    dedup.load(&store.receipts)?;
+    Ok(dedup)
+}
+
+fn on_publish(dedup: &mut Deduplicator<u64>, store: &mut Store, connection: u64, tag: u64) -> Result<()> {
+    let body = b"two pizzas";
+    let publish = dedup.arrive(dedup.key_of(b"orders", b"shop-1", b"order-113", body), connection, tag)?;
+    // If `publish.needs_backpressure()`, a broker waits here until there is room for the message.
+    if let Some(write) = dedup.begin_write(publish)? {
+        let is_stored = receipt([&write]).is_ok_and(|receipt| store.commit(body, &receipt));
+        if is_stored { dedup.stored(write)? } else { dedup.reject(write)? }
+    }
+    while let Some(answer) = dedup.next_answer() {
+        println!(
+            "copy {}: {}",
+            answer.reply,
+            if answer.outcome.is_stored() { "confirmed" } else { "rejected" }
+        );
     }
     Ok(())
 }
-// prints: rejected
-// prints: stored
-// prints: duplicate
-// prints: stored
+
+fn main() -> Result<()> {
+    let mut store = Store { is_down: true, ..Store::default() };
+    let mut dedup = start(&store)?;
+    on_publish(&mut dedup, &mut store, 7, 1)?;
+    store.is_down = false;
+    on_publish(&mut dedup, &mut store, 7, 2)?;
+
+    let mut restarted = start(&store)?; // the producer has missed the confirm
+    on_publish(&mut restarted, &mut store, 8, 3)?;
+    println!("{} stored", store.messages.len());
+    Ok(())
+}
+// prints: copy 1: rejected
+// prints: copy 2: confirmed
+// prints: copy 3: confirmed
+// prints: 1 stored

@@ -1,5 +1,5 @@
-// A stored queue that keeps each ID live until its message is acknowledged, and confirms a duplicate only once its original
-// is stored. history.cpp is simpler, but detects duplicates only within the window.
+// The raw history, in a stored queue that keeps each ID live until its message is acknowledged, and confirms a duplicate only
+// once its original is stored. dedup.cpp is simpler and safer, but detects duplicates only within the window.
 #include <queuecore.hpp>
 
 #include <iostream>
@@ -50,7 +50,10 @@ void on_message_gone(const qc_key& key) { // acknowledged, expired, dropped or d
     if (const qc_entry entry = history.find(key, Clock::now()).entry) history.erase(entry);
 }
 
-void on_timer() { history.gc(Clock::now(), 1000); } // for example every 100 ms
+void on_timer() { // for example every 100 ms
+    const Clock::time_point now = Clock::now();
+    while (history.gc(now, 1000) && Clock::now() - now < std::chrono::milliseconds(3)) {}
+}
 
 void publish(const qc_key& key) {
     static std::uint64_t sequence = 0;

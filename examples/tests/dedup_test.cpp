@@ -6,178 +6,137 @@
 #include "../../tests/harness/simulated_clock.hpp"
 #include "../../tests/harness/test_case.hpp"
 
-#include <deque>
-
 namespace {
 
-struct Message {
-    std::string queue, id;
-    int copies = 0, confirms = 0, rejections = 0;
+struct Sent {
+    Message message;
+    int confirms = 0, rejections = 0;
 };
 
-// A broker around the program, with a window of a minute. Its writes stay pending until the test completes them.
-struct Broker {
-    struct Write {
-        Message* message;
-        Key key;
-        Done done;
-    };
-
-    explicit Broker(std::uint64_t max_live = 0) {
-        options.max_live = max_live;
+// Plays the producers and the store. A message's body and tag are its index, and writes stay pending until commit().
+struct Rig {
+    Rig() {
+        host.reply = [this](std::uint64_t /*connection*/, std::uint64_t tag, bool is_confirmed) {
+            ++(is_confirmed ? sent[tag].confirms : sent[tag].rejections);
+        };
         restart();
     }
 
     void restart() {
-        writes.clear();
-        budget = queuecore::Usage(100);
-        ids.emplace(1min, options, secret);
-        ids->history.restore(saved.data(), saved.size(), simulated_ms * 1'000'000, Clock::now());
+        host.paused.clear();
+        host.unwritten.clear();
+        broker.emplace(host).on_start();
     }
 
-    // The message then waits for the budget, and `granted` gets the event that continues with it.
-    std::optional<queuecore::Usage::Request> receive(Message& message) {
-        const Key key = ids->key_of(message.queue, message.id);
-        const Done confirm = [&message](bool is_stored) { ++(is_stored ? message.confirms : message.rejections); };
-        if (ids->absorb_duplicate(key, confirm)) return std::nullopt;
-        const auto accept = [this, &message, key, confirm](bool is_connected) {
-            queuecore::Reservation bytes = budget.adopt(1);
-            if (!is_connected) return;
-            ids->publish(key, confirm, [&](const Done& done) {
-                if (std::exchange(submit_throws, false)) {
-                    ids->absorb_duplicate(key, confirm); // as if a confirm of an earlier batch had caused a resend
-                    throw std::bad_alloc();
-                }
-                writes.push_back({&message, key, done});
-                bytes.detach();
-            });
-        };
-        return budget.admit_async(1, [this, accept](qc_status /*status*/) { granted.emplace_back(accept); });
+    std::size_t create(const std::string& queue, const std::string& id, const std::string& producer = "") {
+        sent.push_back({{queue, producer, id, std::to_string(sent.size())}});
+        return sent.size() - 1;
     }
-    void run_granted(bool is_connected = true) {
-        for (const auto& accept : std::exchange(granted, {})) accept(is_connected);
+    void arrive(std::size_t index, std::uint64_t connection = 1) {
+        broker->on_publish(connection, index, sent[index].message);
+        broker->after_each_event();
     }
-    void send(Message& message) {
-        receive(message);
-        run_granted();
+    void make_room() {
+        for (const auto& [publish, message] : std::exchange(host.paused, {})) broker->on_room(publish, message);
+        broker->after_each_event();
     }
-    Message& create(const std::string& queue, const std::string& id) { return messages.emplace_back(Message{queue, id}); }
-
-    void complete_writes(bool is_stored = true) {
-        for (const Write& write : std::exchange(writes, {})) {
-            if (is_stored) write.message->copies += 1;
-            if (is_stored && write.key) saved.push_back({*write.key, 0, simulated_ms * 1'000'000, 0});
-            budget.decrease(1);
-            write.done(is_stored);
-        }
+    void send(std::size_t index) {
+        arrive(index);
+        make_room();
     }
-    void store(Message& message) {
-        send(message);
-        complete_writes();
+    void store(std::size_t index) {
+        send(index);
+        commit(*broker, true);
     }
+    std::size_t copies_of(std::size_t index) const { return std::ranges::count(host.rows, std::to_string(index), &Message::body); }
 
     // The checks that follow every step.
     void check() {
-        for (Message& message : messages) {
-            if (message.confirms == 0) store(message);
-            CHECK(message.confirms > 0);
-            CHECK_EQUAL(message.copies, 1);
+        for (std::size_t index = 0; index < sent.size(); ++index) {
+            if (sent[index].confirms == 0) store(index);
+            CHECK(sent[index].confirms > 0);
+            CHECK_EQUAL(copies_of(index), 1);
         }
-        for (Message& message : messages) {
-            const int confirms = message.confirms;
-            if (message.id.empty()) continue;
-            store(message);
-            CHECK_EQUAL(message.confirms, confirms + 1);
-            CHECK_EQUAL(message.copies, 1);
+        for (std::size_t index = 0; index < sent.size(); ++index) {
+            const int confirms = sent[index].confirms;
+            if (sent[index].message.id.empty()) continue;
+            store(index);
+            CHECK_EQUAL(sent[index].confirms, confirms + 1);
+            CHECK_EQUAL(copies_of(index), 1);
         }
-        CHECK_EQUAL(ids->history.stats().live, 0);
-        CHECK_EQUAL(budget.bytes(), 0);
+        CHECK_EQUAL(broker->dedup.stats().unanswered, 0);
     }
 
-    qc_history_options options{};
-    std::optional<Deduplicator> ids;
-    queuecore::Usage budget{100};
-    std::deque<Message> messages;
-    std::vector<std::function<void(bool is_connected)>> granted;
-    std::vector<Write> writes;
-    std::vector<qc_record> saved;
-    bool submit_throws = false;
+    Host host;
+    std::optional<Broker> broker;
+    std::vector<Sent> sent;
 };
 
 TEST_CASE("the_retry_of_a_failed_write_is_stored") {
-    Broker broker;
-    broker.send(broker.create("q", "a"));
-    broker.complete_writes(false);
-    CHECK_EQUAL(broker.messages[0].rejections, 1);
-    broker.submit_throws = true;
-    try {
-        broker.send(broker.create("q", "b"));
-        CHECK(false);
-    } catch (const std::bad_alloc&) {
-        CHECK_EQUAL(broker.messages[1].rejections, 1); // only the duplicate, since the original has the exception
-        broker.check();
-    }
+    Rig rig;
+    rig.send(rig.create("q", "a"));
+    commit(*rig.broker, false);
+    CHECK_EQUAL(rig.sent[0].rejections, 1);
+    rig.check();
 }
 
 TEST_CASE("duplicates_share_the_outcome_of_a_pending_write") {
     for (const bool is_stored : {false, true}) {
-        Broker broker;
-        Message& message = broker.create("q", "a");
-        broker.receive(message); // two copies pass backpressure together
-        for (int copy = 0; copy < 2; ++copy) broker.send(message);
-        CHECK_EQUAL(message.confirms + message.rejections, 0);
-        broker.complete_writes(is_stored);
-        CHECK_EQUAL(is_stored ? message.confirms : message.rejections, 3);
-        broker.check();
+        Rig rig;
+        const std::size_t index = rig.create("q", "a");
+        for (int copy = 0; copy < 3; ++copy) rig.send(index);
+        CHECK_EQUAL(rig.sent[0].confirms + rig.sent[0].rejections, 0);
+        commit(*rig.broker, is_stored);
+        CHECK_EQUAL(is_stored ? rig.sent[0].confirms : rig.sent[0].rejections, 3);
+        rig.check();
     }
 }
 
-TEST_CASE("different_messages_with_similar_ids_are_all_stored") {
-    Broker broker;
+TEST_CASE("different_messages_with_similar_or_equal_ids_are_all_stored") {
+    Rig rig;
     const std::string prefix(199, 'x');
-    for (const char* id : {"a", "", "", "23"}) broker.store(broker.create("1", id));
-    for (const char* id : {"a", "3"}) broker.store(broker.create("12", id));
-    for (const char* end : {"1", "2"}) broker.store(broker.create("1", prefix + end));
-    broker.check();
+    for (const char* id : {"a", "a", "", "", "23"}) rig.store(rig.create("1", id));
+    for (const char* id : {"a", "3"}) rig.store(rig.create("12", id));
+    rig.store(rig.create("1", "a", "another producer"));
+    for (const char* end : {"1", "2"}) rig.store(rig.create("1", prefix + end));
+    rig.check();
 }
 
 TEST_CASE("a_crash_during_a_write_keeps_only_the_ids_of_stored_messages") {
-    Broker broker;
-    broker.store(broker.create("q", "a"));
-    broker.send(broker.create("q", "b"));
-    broker.restart();
-    broker.check();
+    Rig rig;
+    rig.store(rig.create("q", "a"));
+    rig.send(rig.create("q", "b"));
+    rig.restart();
+    rig.check();
 }
 
-TEST_CASE("an_id_is_a_duplicate_within_its_window_and_new_after_it") {
+TEST_CASE("a_message_is_a_duplicate_within_its_window_and_new_after_it") {
     for (const bool restarts : {false, true}) {
-        Broker broker;
-        Message first{"q", "a"};
-        for (int copy = 0; copy < 2; ++copy, simulated_ms += 31'000) {
-            if (restarts) broker.restart();
-            broker.store(first);
+        Rig rig;
+        const std::size_t index = rig.create("q", "a");
+        for (const std::size_t copies : {1, 1, 2}) {
+            if (restarts) rig.restart();
+            rig.broker->on_timer();
+            rig.store(index);
+            CHECK_EQUAL(rig.copies_of(index), copies);
+            simulated_ms += 160'000;
         }
-        CHECK_EQUAL(first.copies, 1);
-        broker.ids->on_timer();
-        CHECK_EQUAL(broker.ids->history.stats().remembered, 0);
-        broker.store(broker.create("q", "a"));
-        broker.check();
     }
 }
 
-TEST_CASE("a_full_history_and_disconnects_under_backpressure_lose_nothing") {
-    Broker broker(1);
-    for (const char* id : {"a", "b"}) broker.send(broker.create("q", id));
-    CHECK_EQUAL(broker.messages[1].rejections, 1);
-    broker.complete_writes();
-    queuecore::Reservation all = broker.budget.acquire(broker.budget.limit());
-    const auto request = broker.receive(broker.create("q", "c"));
-    CHECK(request && broker.budget.cancel(*request));
-    broker.receive(broker.create("q", "d"));
-    all.release();
-    CHECK_EQUAL(broker.granted.size(), 1);
-    broker.run_granted(false);
-    broker.check();
+TEST_CASE("copies_and_disconnects_under_backpressure_lose_nothing") {
+    Rig rig;
+    const std::size_t index = rig.create("q", "a");
+    rig.arrive(index, 1);
+    rig.arrive(index, 2);
+    rig.arrive(rig.create("q", "b"), 3);
+    rig.broker->on_disconnect(3);
+    rig.make_room();
+    CHECK_EQUAL(rig.host.unwritten.size(), 1);
+    commit(*rig.broker, true);
+    CHECK_EQUAL(rig.sent[0].confirms, 2);
+    CHECK_EQUAL(rig.sent[1].confirms + rig.sent[1].rejections, 0);
+    rig.check();
 }
 
 } // namespace
