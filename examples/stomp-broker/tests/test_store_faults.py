@@ -82,6 +82,30 @@ class Writes(BrokerTest):
                 broker.start()
                 self.assert_numbers(broker.drain(queue), range(count))
 
+    def test_a_retry_of_a_stored_message_is_confirmed_during_an_outage_but_not_before_an_earlier_send(self) -> None:
+        broker, queue = self.start_broker(), new_queue()
+        producer = broker.connect().publish(queue, [0], with_id=True)
+        with hung_writes(broker):
+            producer.write(send_frame(queue, 1, receipt=False) + send_frame(queue, 0, with_id=True))
+            self.assertIsNone(producer.unexpected_frame())
+            broker.connect().publish(queue, [0], with_id=True)
+        producer.expect("RECEIPT")
+        self.assertEqual(broker.drain(queue), [0, 1])
+
+    def test_expired_ids_do_not_keep_a_disk_full(self) -> None:
+        broker, queue = self.start_broker(disk=16 * MIB), new_queue()
+        broker.stop()
+        with database_of(broker) as database:
+            rows = [(1000 * row, 1 << 50, bytes(16_000)) for row in range(1, 501)]
+            database.execute("PRAGMA synchronous = OFF")
+            database.executemany("INSERT INTO keys VALUES (?, ?, ?)", rows)
+        broker.start()
+        size = (broker.data / "queues.db").stat().st_size
+        resource.prlimit(broker.process.pid, resource.RLIMIT_FSIZE, (size, size))
+        broker.connect().publish(queue, range(40), 100_000, window=1)
+        self.assertIn("a write has failed", broker.stderr)
+        self.assert_numbers(broker.drain(queue), range(40))
+
     def test_producers_that_exit_during_a_slow_commit_lose_nothing(self) -> None:
         broker, queues = self.start_broker(memory=MIB), [new_queue() for _ in range(10)]
         with hung_writes(broker):

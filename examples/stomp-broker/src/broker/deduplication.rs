@@ -55,7 +55,7 @@ impl Broker {
         Ok(arrival)
     }
 
-    /// Returns the key of a message with a deduplication ID, and rarely a second one. It is a duplicate if either is known.
+    /// Returns the key of a message with an ID, and rarely a second one. It is a duplicate if either is known.
     ///
     /// A consumer may retry a job by republishing it with all of its headers. That copy is a new message, so its key
     /// includes the `message-id` of the original, which is the same if the consumer has to send the copy again.

@@ -41,19 +41,38 @@ impl KeyLog {
                 WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= ?2";
             return prepare(sql)?.execute([now, MIN_TIME]).map(drop);
         }
-        let saved: u64 =
-            prepare("SELECT ifnull(max(total), 0) FROM keys")?.query_one([], |row| row.get(0))?;
-        let (total, oldest_valid) = (saved + keys.len() as u64, now - self.window_ns);
+        let saved = saved_total(connection)?;
+        let total = saved + keys.len() as u64;
         prepare("DELETE FROM keys WHERE total <= ?")?.execute([total.saturating_sub(self.max_keys)])?;
-        if !(oldest_valid..=now).contains(&self.marked_at) {
-            self.expired_total = if self.marked_at > now { 0 } else { self.marked_total };
-            (self.marked_total, self.marked_at) = (saved, now);
-        }
-        let sql = "DELETE FROM keys WHERE total <= (SELECT max(total)
-            FROM (SELECT total, time FROM keys ORDER BY total LIMIT 4) WHERE time < ? OR total <= ?)";
-        prepare(sql)?.execute((oldest_valid, self.expired_total))?;
+        self.delete_expired(connection, now, saved, 4)?;
         prepare("INSERT INTO keys VALUES (?, ?, ?)")?.execute((total, now, keys.as_flattened()))?;
         Ok(())
+    }
+
+    /// Deletes some expired rows without an `append`, and returns whether it has found any. The newest row stays, because
+    /// the next `total` continues from it.
+    pub fn prune(&mut self, connection: &Connection) -> rusqlite::Result<bool> {
+        let below_newest = saved_total(connection)?.saturating_sub(1);
+        Ok(self.delete_expired(connection, wall_clock(), below_newest, 64)? > 0)
+    }
+
+    fn delete_expired(
+        &mut self,
+        connection: &Connection,
+        now: i64,
+        max_total: u64,
+        max_rows: u32,
+    ) -> rusqlite::Result<usize> {
+        let oldest_valid = now - self.window_ns;
+        if !(oldest_valid..=now).contains(&self.marked_at) {
+            self.expired_total = if self.marked_at > now { 0 } else { self.marked_total };
+            (self.marked_total, self.marked_at) = (max_total, now);
+        }
+        // Without the cast, SQLite would compile the statement again whenever its limit is bound.
+        let sql = "DELETE FROM keys WHERE total <= (SELECT max(total)
+            FROM (SELECT total, time FROM keys WHERE total <= ? ORDER BY total LIMIT CAST(? AS INTEGER))
+            WHERE time < ? OR total <= ?)";
+        connection.prepare_cached(sql)?.execute((max_total, max_rows, oldest_valid, self.expired_total))
     }
 
     /// Returns whether the newest row is from the future. The next `append` corrects that, even without keys,
@@ -91,6 +110,10 @@ impl KeyLog {
         }
         Ok(())
     }
+}
+
+fn saved_total(connection: &Connection) -> rusqlite::Result<u64> {
+    connection.prepare_cached("SELECT ifnull(max(total), 0) FROM keys")?.query_one([], |row| row.get(0))
 }
 
 /// The monotonic clock restarts at a reboot, so the rows have wall-clock times.

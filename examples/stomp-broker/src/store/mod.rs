@@ -91,6 +91,13 @@ impl Store {
         result.or_else(|error| if errors::is_temporary(&error) { Ok(()) } else { Err(error) })
     }
 
+    /// Deletes some expired keys in a transaction of their own, and returns whether it has found any.
+    fn prune_keys(&mut self) -> rusqlite::Result<bool> {
+        let mut has_found = false;
+        self.database.transact(|connection| self.keys.prune(connection).map(|found| has_found = found))?;
+        Ok(has_found)
+    }
+
     /// Opens a connection for `read_page` or `warn_while_full`.
     pub fn open_reader(&self) -> rusqlite::Result<Connection> {
         self.database.open_reader()

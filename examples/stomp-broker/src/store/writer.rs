@@ -125,7 +125,7 @@ impl Lanes {
                 self.failures.resolve("writes have resumed");
                 IS_DISK_FULL.store(false, Ordering::Relaxed);
                 backoff = MIN_BACKOFF;
-            } else if self.commit_what_fits()? {
+            } else if self.commit_what_fits()? || self.prune_keys_if_full()? {
                 backoff = MIN_BACKOFF;
             } else {
                 thread::sleep(backoff);
@@ -179,6 +179,16 @@ impl Lanes {
             inserts /= 2;
         }
         Ok(deletes + inserts > 0)
+    }
+
+    /// Commits delete expired keys only when they save new ones. So without this, keys that have filled the disk would
+    /// block the inserts indefinitely, even after all messages have been consumed. Returns whether it has deleted any.
+    fn prune_keys_if_full(&mut self) -> rusqlite::Result<bool> {
+        if !IS_DISK_FULL.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let result = with_io_errors(|| self.store.prune_keys());
+        Ok(self.unless_temporary(result)? == Some(true))
     }
 
     /// Commits this many changes from the front of each lane. Returns false after an error that may be temporary.

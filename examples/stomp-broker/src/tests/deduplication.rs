@@ -1,7 +1,7 @@
 //! How SENDs wait at `--max-ids`, and how the deduplicator's answers become receipts.
 
 use super::*;
-use queuecore::dedup::Stats;
+use queuecore::dedup::{Stats, Write};
 
 /// Producers can store five such messages under a disk limit of 1 MiB.
 const LARGE: usize = 90_000;
@@ -22,22 +22,23 @@ fn lock_store(server: &Server) -> Result<rusqlite::Connection> {
 }
 
 /// Takes the room of one ID, until the write is rejected. It stands for an ID that expires when the test says so.
-fn occupy_room(server: &Server) -> Result<queuecore::dedup::Write> {
+fn occupy_room(server: &Server, key: u8) -> Result<Write> {
     let mut broker = server.broker();
-    let publish = broker.deduplicator().arrive(Some([1; 16]), u64::MAX, 0)?;
+    let publish = broker.deduplicator().arrive(Some([key; 16]), u64::MAX, 0)?;
     Ok(broker.deduplicator().begin_write(publish)?.unwrap())
 }
 
-fn free_room(server: &Server, write: queuecore::dedup::Write) -> Result {
+fn free_room(server: &Server, write: Write) -> Result {
     let mut broker = server.broker();
     broker.deduplicator().reject(write)?;
-    Ok(drop(broker.deduplicator().next_answer()))
+    broker.deduplicator().next_answer();
+    Ok(())
 }
 
 #[test]
 fn a_client_that_leaves_while_it_waits_for_id_room_leaks_nothing() -> Result {
     run("--max-ids 1 --max-connections 1", async |server| {
-        let occupied = occupy_room(server)?;
+        let occupied = occupy_room(server, 1)?;
         let mut client = Client::connect(server).await?;
         client.write(&send_with_id(0, 10)).await?;
         until(|| server.id_waiters.count() == 1).await;
@@ -67,7 +68,7 @@ fn a_worker_that_loses_its_id_room_keeps_neither_quota_nor_budget_nor_debt() -> 
         let exhausted = server.write_budget.admit_owned(server.write_budget.limit()).await?;
         worker.write(&send_with_id(0, LARGE)).await?; // it can borrow for one such result
         until(|| server.write_budget.stats().waiting == 1).await;
-        let occupied = occupy_room(server)?;
+        let occupied = occupy_room(server, 1)?;
         drop(exhausted);
         until(|| server.id_waiters.count() == 1).await;
         assert_eq!(server.disk.bytes(), stored_bytes);
@@ -79,20 +80,22 @@ fn a_worker_that_loses_its_id_room_keeps_neither_quota_nor_budget_nor_debt() -> 
 
 #[test]
 fn one_producer_does_not_take_all_the_id_room() -> Result {
-    run("--max-ids 1 --id-window 1", async |server| {
-        let (mut busy, mut other) = (Client::connect(server).await?, Client::connect(server).await?);
-        let occupied = occupy_room(server)?;
-        busy.write(&String::from_iter([0, 1, 2].map(|number| send_with_id(number, 10)))).await?;
-        until(|| server.id_waiters.count() == 1).await;
-        other.write(&send_with_id(3, 10)).await?;
-        until(|| server.id_waiters.count() == 2).await;
-        free_room(server, occupied)?;
-        let (mut consumer, mut numbers) = (Client::connect(server).await?, Vec::new());
-        consumer.subscribe("a", "auto", 10).await?;
-        while !numbers.contains(&3) {
-            numbers.push(number_of(&consumer.expect("MESSAGE").await?));
+    run("--max-ids 8", async |server| {
+        let occupied = (1..=8).map(|key| occupy_room(server, key)).collect::<Result<Vec<_>>>()?;
+        let mut producers = Vec::new();
+        for first in 0..8 {
+            let mut producer = Client::connect(server).await?;
+            producer.write(&(send_with_id(first, 10) + &send_with_id(100 + first, 10))).await?;
+            producers.push(producer);
         }
-        assert!(!numbers.contains(&2), "the other producer came last in {numbers:?}");
+        let mut consumer = Client::connect(server).await?;
+        consumer.subscribe("a", "auto", 10).await?;
+        for write in occupied {
+            until(|| server.id_waiters.count() == 8).await;
+            free_room(server, write)?;
+            let number = number_of(&consumer.expect("MESSAGE").await?);
+            assert!(number < 100, "message {number} has overtaken another producer's first");
+        }
         Ok(())
     })
 }
@@ -101,7 +104,7 @@ fn one_producer_does_not_take_all_the_id_room() -> Result {
 fn a_send_that_waits_for_id_room_is_confirmed_once_its_copy_is_stored() -> Result {
     run("--max-ids 1", async |server| {
         let mut clients = [Client::connect(server).await?, Client::connect(server).await?];
-        let occupied = occupy_room(server)?;
+        let occupied = occupy_room(server, 1)?;
         for client in &mut clients {
             client.write(&send_with_id(0, 10)).await?;
         }
