@@ -36,7 +36,7 @@ class KeyLog {
         if (keys.empty()) return database_.run(correct, now, min_time);
         const std::uint64_t saved = database_.number("SELECT max(total) FROM keys"), total = saved + keys.size();
         const std::string bytes(reinterpret_cast<const char*>(keys.data()), keys.size() * sizeof(qc_key));
-        database_.run("DELETE FROM keys WHERE total <= ?", total - std::min(total, max_keys_));
+        erase_up_to(total - std::min(total, max_keys_));
         if (marked_at_ < now - window_ || marked_at_ > now) {
             expired_total_ = marked_at_ > now ? 0 : marked_total_;
             marked_total_ = saved, marked_at_ = now;
@@ -46,6 +46,16 @@ class KeyLog {
                       now - window_, expired_total_);
         database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, now, bytes);
     }
+
+    /// Returns the `total` up to which some of the oldest rows have expired, or 0. It leaves out the newest row, from whose
+    /// total the next one continues.
+    std::uint64_t expired_rows() {
+        return database_.number("SELECT max(total) FROM (SELECT total, time FROM keys WHERE total < (SELECT max(total) FROM keys)"
+                                " ORDER BY total LIMIT 256) WHERE time < ?",
+                                wall_clock() - window_);
+    }
+
+    void erase_up_to(std::uint64_t total) { database_.run("DELETE FROM keys WHERE total <= ?", total); }
 
     /// If this is in the future, the next append() corrects it, even without keys, unless the clock is below min_time.
     std::chrono::nanoseconds newest_time() {

@@ -57,6 +57,7 @@ mod table;
 
 pub use publish::{Answer, Outcome, Publish, Write};
 pub use receipts::receipt;
+#[cfg(all(feature = "capi", not(loom)))]
 pub(crate) use receipts::{Sink, encode_writes};
 pub use recovery::Position;
 
