@@ -18,14 +18,14 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Links([(u32, u32); 3]);
 
-/// A slot that can be in lists.
-pub(super) trait Linked {
-    fn links(&mut self) -> &mut Links;
+/// The slots that lists consist of.
+pub(super) trait Slots {
+    fn links(&mut self, slot: u32) -> &mut Links;
 }
 
 #[inline(always)]
-fn neighbours<T: Linked>(slots: &mut [T], kind: Kind, slot: u32) -> &mut (u32, u32) {
-    &mut slots[slot as usize].links().0[kind as usize]
+fn neighbours(slots: &mut impl Slots, kind: Kind, slot: u32) -> &mut (u32, u32) {
+    &mut slots.links(slot).0[kind as usize]
 }
 
 /// The first slot of a list.
@@ -42,12 +42,12 @@ impl List {
 
     /// Returns the slot after one that is in this list. To remove slots while iterating, call it before each removal.
     #[inline(always)]
-    pub(super) fn after<T: Linked>(self, slots: &mut [T], kind: Kind, slot: u32) -> Option<u32> {
+    pub(super) fn after(self, slots: &mut impl Slots, kind: Kind, slot: u32) -> Option<u32> {
         Some(neighbours(slots, kind, slot).1).filter(|next| *next != self.0)
     }
 
     #[inline(always)]
-    pub(super) fn push_back<T: Linked>(&mut self, slots: &mut [T], kind: Kind, slot: u32) {
+    pub(super) fn push_back(&mut self, slots: &mut impl Slots, kind: Kind, slot: u32) {
         let Some(first) = self.first() else {
             *neighbours(slots, kind, slot) = (slot, slot);
             self.0 = slot;
@@ -59,14 +59,14 @@ impl List {
     }
 
     #[inline(always)]
-    pub(super) fn push_front<T: Linked>(&mut self, slots: &mut [T], kind: Kind, slot: u32) {
+    pub(super) fn push_front(&mut self, slots: &mut impl Slots, kind: Kind, slot: u32) {
         self.push_back(slots, kind, slot);
         self.0 = slot;
     }
 
     /// Removes a slot that is in this list.
     #[inline(always)]
-    pub(super) fn remove<T: Linked>(&mut self, slots: &mut [T], kind: Kind, slot: u32) {
+    pub(super) fn remove(&mut self, slots: &mut impl Slots, kind: Kind, slot: u32) {
         let (previous, next) = *neighbours(slots, kind, slot);
         if next == slot {
             *self = List::EMPTY;

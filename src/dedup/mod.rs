@@ -72,7 +72,7 @@ use table::{State, Table};
 pub(crate) const NO_KEY: Key = [0; 16];
 
 /// The lower bound catches a window in the wrong unit, and the upper one is within the history's.
-const WINDOW_SECONDS: std::ops::RangeInclusive<u64> = 1..=400 * 86_400;
+const WINDOWS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(400 * 24);
 /// Copies skip backpressure, so nothing else would bound them during a write outage.
 const MAX_COPIES: u64 = 1 << 20;
 /// A tick may use this fraction of the time since the previous one, up to `MAX_TICK_NS`.
@@ -86,10 +86,11 @@ const IDS_PER_SLICE: usize = 512;
 pub struct Options {
     /// The most IDs that may be remembered or being written, or 0 for no limit. Further new IDs are
     /// [refused](Outcome::Refused) until old ones expire, so this also limits the rate to `max_ids` per window. To pause
-    /// producers instead, delay `begin_write` while [`Stats::room`] is 0.
+    /// producers instead, delay the `begin_write` of messages that have an ID while [`Stats::room`] is 0.
     pub max_ids: u64,
     /// Makes [`key_of`](Deduplicator::key_of) ignore the body, as Redis and NATS do. A retry is then recognized even if
-    /// its body has changed, but a different message that reuses an ID is confirmed and dropped.
+    /// its body has changed, but a different message that reuses an ID is confirmed and dropped. Changing this option
+    /// changes the keys, so the retries of earlier messages are then stored again.
     pub id_alone: bool,
     /// Keeps each [`Write::value`] for the answers to later duplicates, for 8 more bytes per ID.
     pub remember_values: bool,
@@ -150,7 +151,7 @@ impl<R> Deduplicator<R> {
     /// [`Error::Invalid`] unless the window is from 1 second to 400 days, [`Error::Misuse`] for a secret of zeros, and
     /// [`Error::NoMemory`].
     pub fn new(window: Duration, secret: Key, options: &Options, heap: &Heap) -> Result<Self> {
-        if !WINDOW_SECONDS.contains(&window.as_secs()) {
+        if !WINDOWS.contains(&window) {
             return Err(invalid_window(window.as_nanos() as i128));
         }
         if secret == [0; 16] {
@@ -164,7 +165,7 @@ impl<R> Deduplicator<R> {
             if options.remember_values { History::with_remembered_values } else { History::new };
         Ok(Deduplicator {
             ids: new_history(window_ns, &history::Options::default(), &heap)?,
-            open: Table::new(&heap),
+            open: Table::new(&heap)?,
             secret,
             fingerprint: receipts::fingerprint(&secret),
             window_ns,

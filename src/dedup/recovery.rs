@@ -18,6 +18,8 @@ pub struct Position {
     pub(crate) last: history::Position,
     /// How many more IDs to save at most. It is set by the first call, so that a snapshot also ends under traffic.
     pub(crate) remaining: u64,
+    /// The history's count when `remaining` was set. A renewed ID moves behind newer ones, so `remaining` is then set again.
+    pub(crate) renewals: u64,
 }
 
 impl<R> Deduplicator<R> {
@@ -114,8 +116,11 @@ impl<R> Deduplicator<R> {
         max_bytes: usize,
         out: &mut impl Sink,
     ) -> Result<()> {
-        let remaining =
-            if position.last.0.is_none() { self.ids.stats().remembered } else { position.remaining };
+        let remaining = if position.last.0.is_none() || position.renewals != self.ids.renewals {
+            self.ids.stats().remembered
+        } else {
+            position.remaining
+        };
         let max_count = remaining.min(ids_within(max_bytes).max(1) as u64);
         let max_spread = self.window_ns as u64 / TIMES_PER_WINDOW;
         let (mut last, mut next, mut count) = (position.last, position.last, 0);
@@ -131,7 +136,7 @@ impl<R> Deduplicator<R> {
         let records = std::iter::from_fn(move || self.ids.scan(&mut cursor)).take(count as usize);
         let time = wall_clock().saturating_sub(self.now().saturating_sub(latest).max(0));
         encode(self.fingerprint, time, records.map(|record| (record.key, record.value)), out)?;
-        *position = Position { last, remaining: remaining - count };
+        *position = Position { last, remaining: remaining - count, renewals: self.ids.renewals };
         Ok(())
     }
 }

@@ -2,31 +2,28 @@
 //!
 //! Each has a slot, which it keeps, so a handle is a slot number and a serial number. Two hash tables find the
 //! publishes of a key and of a connection. Both are chained through the slots, so that a publish never needs more memory
-//! once it has its slot. Unlike the history, this table is resized all at once, because it holds only the publishes in
-//! flight, which are usually a few thousand.
+//! once it has its slot. They use linear hashing, which adds or removes one bucket at a time, so that the publishes of a
+//! long write outage do not pause the broker.
 //!
 //! # Invariants
 //! 1. A `Waiting` or `Writing` slot with a key is in its key's bucket. A `Writing` one precedes all others with its key,
 //!    so a search for a write ends at the first match, however many copies are waiting.
 //! 2. An open slot is in its connection's bucket until that connection is closed.
-//! 3. A slot that is not `Waiting` is in the list for its state: `free`, `writes`, `answers`, or its original's `copies`.
-//! 4. In `free`, the lower half of the slots precedes the upper half. After a burst, the upper half thus drains even under
-//!    continuous traffic, and can be released.
+//! 3. A slot that is not `Waiting` is in the list for its state: `writes`, `answers`, or its original's `copies`.
 
-use super::lists::{Kind, Linked, Links, List};
+use super::lists::{Kind, Links, List, Slots};
 use super::{Answer, NO_KEY, Outcome, Publish};
 use crate::error::{Error, Result};
-use crate::history::{Key, KeyHash};
-use crate::memory::Heap;
+use crate::history::{Element, Key, KeyHash, Pool};
+use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
 
-const MIN_SLOTS: usize = 8;
-/// Slot numbers have 32 bits.
-const MAX_SLOTS: usize = 1 << 31;
-/// A table of this size is not worth shrinking, and has room for a typical batch of writes.
-const KEPT_SLOTS: usize = 8192;
-/// A table shrinks once it has been less than a quarter full for this many ticks, which is longer than most commits take.
-const TICKS_BEFORE_SHRINKING: u32 = 32;
+const MAX_SLOTS: u32 = 1 << 31;
+/// This many buckets are enough for a typical batch of writes, so they are kept for the next one.
+const KEPT_BUCKETS: usize = 8192;
+const MERGES_PER_TICK: usize = 16_384;
+
+type SlotPool<R> = Pool<Slot<R>, 32>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -60,7 +57,9 @@ impl<R> Slot<R> {
     pub(super) fn is_writing(&self) -> bool {
         matches!(self.state, State::Writing { .. })
     }
+}
 
+impl<R> Element for Slot<R> {
     fn free() -> Slot<R> {
         let (state, links) = (State::Free, Links::default());
         Slot {
@@ -76,10 +75,10 @@ impl<R> Slot<R> {
     }
 }
 
-impl<R> Linked for Slot<R> {
+impl<R> Slots for SlotPool<R> {
     #[inline(always)]
-    fn links(&mut self) -> &mut Links {
-        &mut self.links
+    fn links(&mut self, slot: u32) -> &mut Links {
+        &mut self[slot].links
     }
 }
 
@@ -89,23 +88,26 @@ struct Bucket {
     connections: List,
 }
 
+impl Bucket {
+    const EMPTY: Bucket = Bucket { keys: List::EMPTY, connections: List::EMPTY };
+}
+
 pub(super) struct Table<R> {
-    /// Their number is 0 or a power of two, and there are as many buckets.
-    slots: Vec<Slot<R>, Heap>,
+    slots: SlotPool<R>,
+    /// There is at least one.
     buckets: Vec<Bucket, Heap>,
+    /// One less than the number of buckets, rounded up to a power of two.
+    mask: usize,
     hash: KeyHash,
-    free: List,
     /// The oldest comes first in both.
     writes: List,
     answers: List,
     /// The serial numbers that have been issued. The start is random, so other tables' handles are outside this range.
     serials: std::ops::Range<u64>,
     len: u64,
-    len_in_upper_half: u64,
     write_count: u64,
     writes_with_keys: u64,
     copies: u64,
-    sparse_ticks: u32,
 }
 
 impl<R> std::ops::Index<u32> for Table<R> {
@@ -113,33 +115,34 @@ impl<R> std::ops::Index<u32> for Table<R> {
 
     #[inline(always)]
     fn index(&self, slot: u32) -> &Slot<R> {
-        &self.slots[slot as usize]
+        &self.slots[slot]
     }
 }
 
 impl<R> Table<R> {
-    pub(super) fn new(heap: &Heap) -> Table<R> {
+    pub(super) fn new(heap: &Heap) -> Result<Table<R>> {
+        let mut buckets = Vec::new_in(heap.clone());
+        reserve(&mut buckets, 1)?;
+        buckets.push(Bucket::EMPTY);
         let hash = KeyHash::new(0);
         let first_serial = hash.of(&NO_KEY) / 2 + 1;
-        Table {
-            slots: Vec::new_in(heap.clone()),
-            buckets: Vec::new_in(heap.clone()),
+        Ok(Table {
+            slots: Pool::new(heap.clone()),
+            buckets,
+            mask: 0,
             hash,
-            free: List::EMPTY,
             writes: List::EMPTY,
             answers: List::EMPTY,
             serials: first_serial..first_serial,
             len: 0,
-            len_in_upper_half: 0,
             write_count: 0,
             writes_with_keys: 0,
             copies: 0,
-            sparse_ticks: 0,
-        }
+        })
     }
 
     pub(super) fn heap(&self) -> &Heap {
-        self.slots.allocator()
+        self.buckets.allocator()
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -175,30 +178,29 @@ impl<R> Table<R> {
         if !self.serials.contains(&publish.serial) {
             return Err(Error::Misuse("the publish or write", "did not come from this deduplicator"));
         }
-        let slot = self.slots.get(publish.slot as usize);
+        let slot = self.slots.get(publish.slot);
         Ok(slot.filter(|slot| slot.serial == publish.serial).map(|_| publish.slot))
     }
 
     /// Adds a `Waiting` publish, and returns its slot.
     #[inline(always)]
     pub(super) fn add(&mut self, key: Key, connection: u64, reply: R) -> Result<u32> {
-        if self.free == List::EMPTY {
-            self.resize(MIN_SLOTS.max(2 * self.slots.len()))?;
+        if self.len >= self.buckets.len() as u64 {
+            self.add_bucket()?;
         }
-        let slot = self.free.first().ok_or(Error::Internal)?;
-        self.free.remove(&mut self.slots, Kind::State, slot);
-        self.slots[slot as usize] = Slot {
+        let (serial, key_hash) = (self.serials.end, self.hash.of(&key) as u32);
+        let slot = Slot {
             key,
-            serial: self.serials.end,
+            serial,
             state: State::Waiting,
             connection,
-            key_hash: self.hash.of(&key) as u32,
+            key_hash,
             reply: Some(reply),
             ..Slot::free()
         };
+        let slot = self.slots.add(slot, MAX_SLOTS)?;
         self.serials.end += 1;
         self.len += 1;
-        self.len_in_upper_half += u64::from(self.is_in_upper_half(slot));
         self.link_key(slot);
         self.link_connection(slot);
         Ok(slot)
@@ -214,7 +216,7 @@ impl<R> Table<R> {
     #[inline(always)]
     pub(super) fn start_write(&mut self, slot: u32, now: u32) {
         self.unlink_key(slot);
-        self.slots[slot as usize].state = State::Writing { began: now, copies: List::EMPTY };
+        self.slots[slot].state = State::Writing { began: now, copies: List::EMPTY };
         self.link_key(slot);
         self.writes.push_back(&mut self.slots, Kind::State, slot);
         self.write_count += 1;
@@ -224,7 +226,7 @@ impl<R> Table<R> {
     /// Turns a `Waiting` slot into a `Copy` of a `Writing` one.
     pub(super) fn join(&mut self, slot: u32, original: u32) {
         self.unlink_key(slot);
-        self.slots[slot as usize].state = State::Copy { original };
+        self.slots[slot].state = State::Copy { original };
         self.change_copies(original, |copies, slots| copies.push_back(slots, Kind::State, slot));
         self.copies += 1;
     }
@@ -276,14 +278,14 @@ impl<R> Table<R> {
     /// Marks a connection's publishes as closed, and answers those that are not being written.
     pub(super) fn close(&mut self, connection: u64) {
         let bucket = self.connection_bucket(connection);
-        let mut next = self.buckets.get(bucket).and_then(|bucket| bucket.connections.first());
+        let mut next = self.buckets[bucket].connections.first();
         while let Some(slot) = next {
             next = self.buckets[bucket].connections.after(&mut self.slots, Kind::Connection, slot);
             if self[slot].connection != connection {
                 continue;
             }
             self.buckets[bucket].connections.remove(&mut self.slots, Kind::Connection, slot);
-            self.slots[slot as usize].is_closed = true;
+            self.slots[slot].is_closed = true;
             self.answer(slot, Outcome::Closed);
         }
     }
@@ -300,68 +302,68 @@ impl<R> Table<R> {
             let bucket = self.connection_bucket(connection);
             self.buckets[bucket].connections.remove(&mut self.slots, Kind::Connection, slot);
         }
-        let Slot { state, serial, reply, .. } = &mut self.slots[slot as usize];
-        (*state, *serial) = (State::Free, 0);
-        let reply = reply.take();
+        let reply = self.slots.remove(slot).reply;
         self.len -= 1;
-        self.len_in_upper_half -= u64::from(self.is_in_upper_half(slot));
-        self.link_free(slot);
         Some(Answer { reply: reply?, connection, outcome: if is_closed { Outcome::Closed } else { outcome } })
     }
 
-    /// Halves a table that has stayed mostly empty. Call it from each tick.
+    /// Removes some of the buckets that a burst has left. Call it from each tick.
     pub(super) fn shrink(&mut self) {
-        let is_sparse = self.slots.len() > KEPT_SLOTS && self.len < self.slots.len() as u64 / 4;
-        self.sparse_ticks = if is_sparse { self.sparse_ticks.saturating_add(1) } else { 0 };
-        if self.sparse_ticks >= TICKS_BEFORE_SHRINKING && self.len_in_upper_half == 0 {
-            _ = self.resize(self.slots.len() / 2); // without memory, a later tick tries again
+        let surplus = self.buckets.len().saturating_sub(KEPT_BUCKETS.max(4 * self.len as usize));
+        for _ in 0..surplus.min(MERGES_PER_TICK) {
+            let last = self.buckets.pop().unwrap_or(Bucket::EMPTY);
+            self.mask = self.buckets.len().next_power_of_two() - 1;
+            self.relink(last);
+        }
+        if self.buckets.len() < self.buckets.capacity() / 4 {
+            let mut smaller = Vec::new_in(self.heap().clone());
+            if smaller.try_reserve_exact(self.buckets.len()).is_ok() {
+                smaller.extend_from_slice(&self.buckets);
+                self.buckets = smaller;
+            }
         }
     }
 
-    /// Changes the number of slots. Any that it drops must be free. After an error, the table is unchanged.
+    /// Adds a bucket, and splits the one whose slots may now belong there.
     #[cold]
-    fn resize(&mut self, count: usize) -> Result<()> {
-        let (mut slots, mut buckets) = (Vec::new_in(self.heap().clone()), Vec::new_in(self.heap().clone()));
-        if count > MAX_SLOTS
-            || slots.try_reserve_exact(count).is_err()
-            || buckets.try_reserve_exact(count).is_err()
-        {
-            return Err(Error::NoMemory);
-        }
-        slots.extend(self.slots.drain(..).take(count));
-        slots.resize_with(count, Slot::free);
-        buckets.resize(count, Bucket { keys: List::EMPTY, connections: List::EMPTY });
-        (self.slots, self.buckets, self.free, self.len_in_upper_half) = (slots, buckets, List::EMPTY, 0);
-        for slot in 0..count as u32 {
-            if self[slot].state == State::Free {
-                self.free.push_back(&mut self.slots, Kind::State, slot);
-                continue;
-            }
-            self.len_in_upper_half += u64::from(self.is_in_upper_half(slot));
-            if matches!(self[slot].state, State::Waiting | State::Writing { .. }) {
-                self.link_key(slot);
-            }
-            if !self[slot].is_closed {
-                self.link_connection(slot);
-            }
-        }
+    fn add_bucket(&mut self) -> Result<()> {
+        reserve(&mut self.buckets, 1)?;
+        let new = self.buckets.len();
+        self.buckets.push(Bucket::EMPTY);
+        self.mask = self.buckets.len().next_power_of_two() - 1;
+        let split = std::mem::replace(&mut self.buckets[new & (self.mask >> 1)], Bucket::EMPTY);
+        self.relink(split);
         Ok(())
     }
 
+    /// Moves the slots of a bucket that is no longer in the table to their present buckets.
+    fn relink(&mut self, mut old: Bucket) {
+        while let Some(slot) = old.keys.first() {
+            old.keys.remove(&mut self.slots, Kind::Key, slot);
+            self.link_key(slot);
+        }
+        while let Some(slot) = old.connections.first() {
+            old.connections.remove(&mut self.slots, Kind::Connection, slot);
+            self.link_connection(slot);
+        }
+    }
+
+    /// A bucket that does not exist yet is still part of the one from which it will be split.
     #[inline(always)]
-    fn is_in_upper_half(&self, slot: u32) -> bool {
-        slot as usize >= self.slots.len() / 2
+    fn bucket(&self, hash: u32) -> usize {
+        let bucket = hash as usize & self.mask;
+        if bucket < self.buckets.len() { bucket } else { bucket & (self.mask >> 1) }
     }
 
     #[inline(always)]
     fn key_bucket(&self, slot: u32) -> usize {
-        self[slot].key_hash as usize & (self.buckets.len() - 1)
+        self.bucket(self[slot].key_hash)
     }
 
     /// The broker chooses connection numbers, so a multiplicative hash is enough. It also spreads aligned pointers.
     #[inline(always)]
     fn connection_bucket(&self, connection: u64) -> usize {
-        (connection.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as usize & self.buckets.len().wrapping_sub(1)
+        self.bucket((connection.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32)
     }
 
     #[inline(always)]
@@ -401,24 +403,15 @@ impl<R> Table<R> {
     }
 
     #[inline(always)]
-    fn link_free(&mut self, slot: u32) {
-        if self.is_in_upper_half(slot) {
-            self.free.push_back(&mut self.slots, Kind::State, slot);
-        } else {
-            self.free.push_front(&mut self.slots, Kind::State, slot);
-        }
-    }
-
-    #[inline(always)]
     fn push_answer(&mut self, slot: u32, outcome: Outcome) {
-        self.slots[slot as usize].state = State::Answered(outcome);
+        self.slots[slot].state = State::Answered(outcome);
         self.answers.push_back(&mut self.slots, Kind::State, slot);
     }
 
-    fn change_copies(&mut self, original: u32, change: impl FnOnce(&mut List, &mut [Slot<R>])) {
+    fn change_copies(&mut self, original: u32, change: impl FnOnce(&mut List, &mut SlotPool<R>)) {
         if let State::Writing { began, mut copies } = self[original].state {
             change(&mut copies, &mut self.slots);
-            self.slots[original as usize].state = State::Writing { began, copies };
+            self.slots[original].state = State::Writing { began, copies };
         }
     }
 }

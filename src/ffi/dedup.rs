@@ -31,11 +31,12 @@ pub struct qc_dedup(());
 pub struct qc_dedup_options {
     pub struct_size: usize,
     /// The most IDs that may be remembered or being written, or 0 for no limit. Further new IDs are refused until old
-    /// ones expire, so this also limits the rate to max_ids per window. To pause producers instead, delay
-    /// qc_dedup_begin_write() while the statistic room is 0.
+    /// ones expire, so this also limits the rate to max_ids per window. To pause producers instead, delay the
+    /// qc_dedup_begin_write() of messages that have an ID while the statistic room is 0.
     pub max_ids: u64,
     /// 1 makes qc_dedup_key_of() ignore the body, as Redis and NATS do. A retry is then recognized even if its body has
-    /// changed, but a different message that reuses an ID is confirmed and dropped.
+    /// changed, but a different message that reuses an ID is confirmed and dropped. Changing this option changes the keys,
+    /// so the retries of earlier messages are then stored again.
     pub id_alone: u32,
     /// 1 keeps the value of each write for the answers to later duplicates, for 8 more bytes per ID.
     pub remember_values: u32,
@@ -105,6 +106,7 @@ pub struct qc_dedup_answer {
 pub struct qc_dedup_position {
     pub last: u64,
     pub remaining: u64,
+    pub renewals: u64,
 }
 
 /// The statistics of a deduplicator.
@@ -395,8 +397,8 @@ pub unsafe extern "C" fn qc_dedup_reject(dedup: *mut qc_dedup, publish: qc_dedup
     unsafe { call_alone("dedup", dedup, |dedup| dedup.reject(publish)) }
 }
 
-/// Takes the next answer, or returns QC_ERR_NOT_FOUND if none is ready. Take them all at the end of each event that has
-/// used the deduplicator.
+/// Takes the next answer. If none is ready, it returns QC_ERR_NOT_FOUND, and leaves qc_last_error() as it was. Take them
+/// all at the end of each event that has used the deduplicator.
 ///
 /// Answers come in the order of their outcomes, so a duplicate's can overtake that of an earlier message. If your
 /// protocol confirms in order or cumulatively, hold each answer until the connection's earlier ones have come.
@@ -508,14 +510,15 @@ pub unsafe extern "C" fn qc_dedup_save(
     // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         read_alone("dedup", dedup, |dedup| {
-            let (qc_dedup_position { last, remaining }, size) =
+            let (qc_dedup_position { last, remaining, renewals }, size) =
                 (*input("position", position)?, Output::new("size", size)?);
-            let mut next = Position { last: history::Position(Entry::from_bits(last)), remaining };
+            let mut next = Position { last: history::Position(Entry::from_bits(last)), remaining, renewals };
             let mut buffer = Buffer { bytes: output_array("buffer", buffer.cast(), capacity)?, used: 0 };
             dedup.save_to(&mut next, capacity, &mut buffer)?;
             position.write(qc_dedup_position {
                 last: next.last.0.map_or(0, Entry::to_bits),
                 remaining: next.remaining,
+                renewals: next.renewals,
             });
             Ok(size.write(buffer.used))
         })

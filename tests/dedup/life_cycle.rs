@@ -147,6 +147,7 @@ fn the_memory_of_an_outage_is_released_under_continuous_traffic() {
     let mut dedup = new(Options::default());
     let mut writes =
         std::collections::VecDeque::from_iter((0..70_000).map(|_| begin(&mut dedup, 0).unwrap()));
+    let _stuck = dedup.arrive(None, 0, 0);
     let peak = dedup.stats().bytes;
     let mut copies = 0;
     for number in 1..=200 {
@@ -163,17 +164,29 @@ fn the_memory_of_an_outage_is_released_under_continuous_traffic() {
 }
 
 #[test]
+fn no_call_moves_all_open_publishes() {
+    let mut dedup = new(Options::default());
+    let mut bytes = 0;
+    for number in 1..=70_000 {
+        _ = dedup.arrive(Some(key(number)), number, number).unwrap();
+        let growth = dedup.stats().bytes - std::mem::replace(&mut bytes, dedup.stats().bytes);
+        assert!(growth <= 4096 + 10 * number, "{growth} bytes at {number}"); // only the buckets' array doubles
+    }
+}
+
+#[test]
 #[cfg_attr(sample, ignore = "large scale")]
 fn an_id_uses_at_most_32_bytes_or_40_with_its_value() {
     for (options, max_bytes) in [(Options::default(), 32), (WITH_VALUES, 40)] {
         let mut dedup = new(options);
-        for number in 1..=3_000_000 {
-            clock::advance(Duration::from_micros(10));
+        // The first IDs expire once there are 2 million.
+        for number in 1..=5_000_000 {
+            clock::advance(WINDOW / 2_000_000);
             publish(&mut dedup, number);
             if number % 250_000 == 0 && number >= 1_000_000 {
-                let bytes = dedup.stats().bytes;
-                println!("{number} IDs use {:.1} bytes each", bytes as f64 / number as f64);
-                assert!(bytes <= max_bytes * number, "{bytes} bytes for {number} IDs");
+                let (bytes, ids) = (dedup.stats().bytes, number.min(2_000_000));
+                println!("{ids} IDs use {:.1} bytes each", bytes as f64 / ids as f64);
+                assert!(bytes <= max_bytes * ids, "{bytes} bytes for {ids} IDs");
             }
         }
     }

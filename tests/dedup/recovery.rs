@@ -82,6 +82,21 @@ fn a_snapshot_ends_under_traffic_and_has_every_earlier_id() {
 }
 
 #[test]
+fn a_snapshot_has_the_ids_that_are_loaded_again_while_it_is_taken() {
+    let (mut primary, mut replica) = (new(Options::default()), new(Options::default()));
+    (1..=10_000).for_each(|number| _ = publish(&mut primary, number));
+    let mut position = Position::default();
+    replica.load(&primary.save(&mut position).unwrap().unwrap()).unwrap();
+    clock::advance(Duration::from_secs(1));
+    (20_000..21_000).for_each(|number| _ = publish(&mut primary, number));
+    primary.load(&receipt_of(9000)).unwrap();
+    while let Some(receipt) = primary.save(&mut position).unwrap() {
+        replica.load(&receipt).unwrap();
+    }
+    assert_eq!(publish(&mut replica, 9000), Duplicate(0));
+}
+
+#[test]
 fn a_waiting_publish_sees_an_id_that_is_loaded_meanwhile() {
     let mut dedup = new(WITH_VALUES);
     let waiting = dedup.arrive(Some(key(1)), 0, 7).unwrap();
