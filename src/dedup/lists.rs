@@ -18,6 +18,14 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Links([(u32, u32); 3]);
 
+impl Links {
+    /// Returns whether the slot with these links, which is in a list of this kind, is the only one there.
+    #[inline(always)]
+    pub(super) fn is_alone(&self, kind: Kind, slot: u32) -> bool {
+        self.0[kind as usize].1 == slot
+    }
+}
+
 /// The slots that lists consist of.
 pub(super) trait Slots {
     fn links(&mut self, slot: u32) -> &mut Links;

@@ -367,6 +367,7 @@ impl<R> Deduplicator<R> {
     }
 
     /// Returns whether another copy of a waiting publish is being written. If so, the publish shares its outcome.
+    #[inline(always)]
     fn join_pending_write(&mut self, slot: u32) -> bool {
         let Some(original) = self.open.write_with_key_of(slot) else { return false };
         if self.open.copies() < MAX_COPIES {

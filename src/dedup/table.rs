@@ -19,8 +19,10 @@ use crate::memory::{Heap, reserve};
 use allocator_api2::vec::Vec;
 
 const MAX_SLOTS: u32 = 1 << 31;
+/// Most keys then have a bucket to themselves, which saves more time than the buckets cost.
+const BUCKETS_PER_SLOT: u64 = 4;
 /// This many buckets are enough for a typical batch of writes, so they are kept for the next one.
-const KEPT_BUCKETS: usize = 8192;
+const KEPT_BUCKETS: usize = 16_384;
 const MERGES_PER_TICK: usize = 16_384;
 
 type SlotPool<R> = Pool<Slot<R>, 32>;
@@ -185,7 +187,7 @@ impl<R> Table<R> {
     /// Adds a `Waiting` publish, and returns its slot.
     #[inline(always)]
     pub(super) fn add(&mut self, key: Key, connection: u64, reply: R) -> Result<u32> {
-        if self.len >= self.buckets.len() as u64 {
+        while self.len * BUCKETS_PER_SLOT >= self.buckets.len() as u64 {
             self.add_bucket()?;
         }
         let (serial, key_hash) = (self.serials.end, self.hash.of(&key) as u32);
@@ -209,15 +211,20 @@ impl<R> Table<R> {
     /// Returns the pending write that has the key of a `Waiting` slot.
     #[inline(always)]
     pub(super) fn write_with_key_of(&mut self, slot: u32) -> Option<u32> {
+        if !self.shares_bucket(slot) {
+            return None;
+        }
         self.first_with_key_of(slot).filter(|first| self[*first].is_writing())
     }
 
     /// Turns a `Waiting` slot into `Writing`.
     #[inline(always)]
     pub(super) fn start_write(&mut self, slot: u32, now: u32) {
-        self.unlink_key(slot);
         self.slots[slot].state = State::Writing { began: now, copies: List::EMPTY };
-        self.link_key(slot);
+        if self.shares_bucket(slot) {
+            self.unlink_key(slot);
+            self.link_key(slot);
+        }
         self.writes.push_back(&mut self.slots, Kind::State, slot);
         self.write_count += 1;
         self.writes_with_keys += u64::from(self[slot].key != NO_KEY);
@@ -309,7 +316,8 @@ impl<R> Table<R> {
 
     /// Removes some of the buckets that a burst has left. Call it from each tick.
     pub(super) fn shrink(&mut self) {
-        let surplus = self.buckets.len().saturating_sub(KEPT_BUCKETS.max(4 * self.len as usize));
+        let surplus =
+            self.buckets.len().saturating_sub(KEPT_BUCKETS.max((2 * BUCKETS_PER_SLOT * self.len) as usize));
         for _ in 0..surplus.min(MERGES_PER_TICK) {
             let last = self.buckets.pop().unwrap_or(Bucket::EMPTY);
             self.mask = self.buckets.len().next_power_of_two() - 1;
@@ -364,6 +372,13 @@ impl<R> Table<R> {
     #[inline(always)]
     fn connection_bucket(&self, connection: u64) -> usize {
         self.bucket((connection.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32)
+    }
+
+    /// Returns whether a `Waiting` or `Writing` slot has a key, and others are in that key's bucket. Usually none is.
+    #[inline(always)]
+    fn shares_bucket(&self, slot: u32) -> bool {
+        let Slot { key, links, .. } = &self[slot];
+        *key != NO_KEY && !links.is_alone(Kind::Key, slot)
     }
 
     #[inline(always)]

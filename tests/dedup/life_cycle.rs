@@ -170,7 +170,7 @@ fn no_call_moves_all_open_publishes() {
     for number in 1..=70_000 {
         _ = dedup.arrive(Some(key(number)), number, number).unwrap();
         let growth = dedup.stats().bytes - std::mem::replace(&mut bytes, dedup.stats().bytes);
-        assert!(growth <= 4096 + 10 * number, "{growth} bytes at {number}"); // only the buckets' array doubles
+        assert!(growth <= 4096 + 40 * number, "{growth} bytes at {number}"); // only the buckets' array doubles
     }
 }
 
