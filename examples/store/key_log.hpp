@@ -34,26 +34,16 @@ class KeyLog {
         const std::int64_t now = wall_clock();
         const char* correct = "UPDATE keys SET time = ?1 WHERE total = (SELECT max(total) FROM keys) AND time > ?1 AND ?1 >= ?2";
         if (keys.empty()) return database_.run(correct, now, min_time);
-        const std::uint64_t saved = database_.number("SELECT max(total) FROM keys"), total = saved + keys.size();
+        const std::uint64_t saved = saved_total(), total = saved + keys.size();
         const std::string bytes(reinterpret_cast<const char*>(keys.data()), keys.size() * sizeof(qc_key));
         erase_up_to(total - std::min(total, max_keys_));
-        if (marked_at_ < now - window_ || marked_at_ > now) {
-            expired_total_ = marked_at_ > now ? 0 : marked_total_;
-            marked_total_ = saved, marked_at_ = now;
-        }
-        database_.run("DELETE FROM keys WHERE total <= (SELECT max(total) FROM (SELECT total, time FROM keys ORDER BY total LIMIT 4)"
-                      " WHERE time < ? OR total <= ?)",
-                      now - window_, expired_total_);
+        erase_up_to(last_expired(saved, 4));
         database_.run("INSERT INTO keys VALUES (?, ?, ?)", total, now, bytes);
     }
 
     /// Returns the `total` up to which some of the oldest rows have expired, or 0. It leaves out the newest row, from whose
     /// total the next one continues.
-    std::uint64_t expired_rows() {
-        return database_.number("SELECT max(total) FROM (SELECT total, time FROM keys WHERE total < (SELECT max(total) FROM keys)"
-                                " ORDER BY total LIMIT 256) WHERE time < ?",
-                                wall_clock() - window_);
-    }
+    std::uint64_t expired_rows() { return last_expired(std::max<std::uint64_t>(saved_total(), 1) - 1, 256); }
 
     void erase_up_to(std::uint64_t total) { database_.run("DELETE FROM keys WHERE total <= ?", total); }
 
@@ -91,13 +81,27 @@ class KeyLog {
     }
 
   private:
+    std::uint64_t saved_total() { return database_.number("SELECT max(total) FROM keys"); }
+
+    std::uint64_t last_expired(std::uint64_t max_total, std::uint64_t max_rows) {
+        const std::int64_t now = wall_clock();
+        if (marked_at_ < now - window_ || marked_at_ > now) {
+            expired_total_ = marked_at_ > now ? 0 : marked_total_;
+            marked_total_ = max_total, marked_at_ = now;
+        }
+        // Without the cast, SQLite would compile the statement again whenever its limit is bound.
+        return database_.number("SELECT max(total) FROM (SELECT total, time FROM keys WHERE total <= ? ORDER BY total"
+                                " LIMIT CAST(? AS INTEGER)) WHERE time < ? OR total <= ?",
+                                max_total, max_rows, now - window_, expired_total_);
+    }
+
     // The monotonic clock restarts at a reboot, so the rows have wall-clock times.
     static std::int64_t wall_clock() { return std::chrono::nanoseconds(std::chrono::system_clock::now().time_since_epoch()).count(); }
 
     Sqlite& database_;
     const std::int64_t window_;
     const std::uint64_t max_keys_;
-    // Rows from the future would block the cleanup. So append() marks the newest row, and a window later deletes up to it.
+    // Rows from the future would block the cleanup. So last_expired() marks the newest row, which expires a window later.
     std::uint64_t marked_total_ = 0, expired_total_ = 0;
     std::int64_t marked_at_ = 0;
 };

@@ -127,6 +127,7 @@ pub struct Stats {
 pub struct Deduplicator<R> {
     ids: History,
     open: Table<R>,
+    heap: Heap,
     secret: Key,
     fingerprint: u64,
     window_ns: i64,
@@ -166,6 +167,7 @@ impl<R> Deduplicator<R> {
         Ok(Deduplicator {
             ids: new_history(window_ns, &history::Options::default(), &heap)?,
             open: Table::new(&heap)?,
+            heap,
             secret,
             fingerprint: receipts::fingerprint(&secret),
             window_ns,
@@ -308,7 +310,7 @@ impl<R> Deduplicator<R> {
     /// Returns the statistics.
     #[inline]
     pub fn stats(&self) -> Stats {
-        Stats { oldest_write_age: write_age(self.oldest_write()), bytes: self.ids.bytes(), ..self.counts() }
+        Stats { oldest_write_age: write_age(self.oldest_write()), bytes: self.heap.bytes(), ..self.counts() }
     }
 
     /// Returns the statistics that need neither the clock nor the heap.

@@ -34,8 +34,7 @@ impl<R> Deduplicator<R> {
     /// [`Error::BadReceipt`] if any is corrupt, cut short or made with another secret. Nothing has been loaded then.
     /// After [`Error::NoMemory`], some IDs may have been loaded, and you can repeat the call.
     pub fn load(&mut self, receipts: &[u8]) -> Result<u64> {
-        let (mut rest, mut decoded) =
-            (receipts, allocator_api2::vec::Vec::new_in(self.open.heap().for_one_call()));
+        let (mut rest, mut decoded) = (receipts, allocator_api2::vec::Vec::new_in(self.heap.for_one_call()));
         while !rest.is_empty() {
             let offset = (receipts.len() - rest.len()) as u64;
             let receipt = decode(&mut rest, self.fingerprint)
@@ -68,7 +67,8 @@ impl<R> Deduplicator<R> {
     /// [`load`](Self::load) instead.
     ///
     /// Pass the records oldest first. Each `inserted_at` is in nanoseconds since 1970, and a time in the future counts as
-    /// the present. Records with an `entry` are skipped, because their writes may not have finished.
+    /// the present. Records with an `entry` are skipped, because their writes may not have finished, so clear it
+    /// where you know that the message is stored.
     ///
     /// # Errors
     /// [`Error::NoMemory`]. Some keys may have been restored, and you can repeat the call.

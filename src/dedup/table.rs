@@ -3,7 +3,8 @@
 //! Each has a slot, which it keeps, so a handle is a slot number and a serial number. Two hash tables find the
 //! publishes of a key and of a connection. Both are chained through the slots, so that a publish never needs more memory
 //! once it has its slot. They use linear hashing, which adds or removes one bucket at a time, so that the publishes of a
-//! long write outage do not pause the broker.
+//! long write outage do not pause the broker. Only splitting or merging a connection's bucket takes time in proportion to
+//! its open publishes, as closing it does.
 //!
 //! # Invariants
 //! 1. A `Waiting` or `Writing` slot with a key is in its key's bucket. A `Writing` one precedes all others with its key,
@@ -15,15 +16,15 @@ use super::lists::{Kind, Links, List, Slots};
 use super::{Answer, NO_KEY, Outcome, Publish};
 use crate::error::{Error, Result};
 use crate::history::{Element, Key, KeyHash, Pool};
-use crate::memory::{Heap, reserve};
-use allocator_api2::vec::Vec;
+use crate::memory::Heap;
 
-const MAX_SLOTS: u32 = 1 << 31;
+/// The most slots, and the most buckets.
+const MAX_ELEMENTS: u32 = 1 << 31;
 /// Most keys then have a bucket to themselves, which saves more time than the buckets cost.
 const BUCKETS_PER_SLOT: u64 = 4;
 /// This many buckets are enough for a typical batch of writes, so they are kept for the next one.
-const KEPT_BUCKETS: usize = 16_384;
-const MERGES_PER_TICK: usize = 16_384;
+const KEPT_BUCKETS: u64 = 16_384;
+const MERGES_PER_TICK: u64 = 16_384;
 
 type SlotPool<R> = Pool<Slot<R>, 32>;
 
@@ -90,16 +91,19 @@ struct Bucket {
     connections: List,
 }
 
-impl Bucket {
-    const EMPTY: Bucket = Bucket { keys: List::EMPTY, connections: List::EMPTY };
+impl Element for Bucket {
+    fn free() -> Bucket {
+        Bucket { keys: List::EMPTY, connections: List::EMPTY }
+    }
 }
 
 pub(super) struct Table<R> {
     slots: SlotPool<R>,
-    /// There is at least one.
-    buckets: Vec<Bucket, Heap>,
-    /// One less than the number of buckets, rounded up to a power of two.
-    mask: usize,
+    /// They are added and removed only at the end, so their numbers are those below `bucket_count`, which is at least 1.
+    buckets: Pool<Bucket, 256>,
+    bucket_count: u32,
+    /// One less than that count rounded up to a power of two.
+    mask: u32,
     hash: KeyHash,
     /// The oldest comes first in both.
     writes: List,
@@ -123,14 +127,14 @@ impl<R> std::ops::Index<u32> for Table<R> {
 
 impl<R> Table<R> {
     pub(super) fn new(heap: &Heap) -> Result<Table<R>> {
-        let mut buckets = Vec::new_in(heap.clone());
-        reserve(&mut buckets, 1)?;
-        buckets.push(Bucket::EMPTY);
+        let mut buckets = Pool::new(heap.clone());
+        buckets.add(Bucket::free(), MAX_ELEMENTS)?;
         let hash = KeyHash::new(0);
         let first_serial = hash.of(&NO_KEY) / 2 + 1;
         Ok(Table {
             slots: Pool::new(heap.clone()),
             buckets,
+            bucket_count: 1,
             mask: 0,
             hash,
             writes: List::EMPTY,
@@ -141,10 +145,6 @@ impl<R> Table<R> {
             writes_with_keys: 0,
             copies: 0,
         })
-    }
-
-    pub(super) fn heap(&self) -> &Heap {
-        self.buckets.allocator()
     }
 
     pub(super) fn len(&self) -> u64 {
@@ -187,7 +187,7 @@ impl<R> Table<R> {
     /// Adds a `Waiting` publish, and returns its slot.
     #[inline(always)]
     pub(super) fn add(&mut self, key: Key, connection: u64, reply: R) -> Result<u32> {
-        while self.len * BUCKETS_PER_SLOT >= self.buckets.len() as u64 {
+        while self.len * BUCKETS_PER_SLOT >= self.bucket_count.into() {
             self.add_bucket()?;
         }
         let (serial, key_hash) = (self.serials.end, self.hash.of(&key) as u32);
@@ -200,7 +200,7 @@ impl<R> Table<R> {
             reply: Some(reply),
             ..Slot::free()
         };
-        let slot = self.slots.add(slot, MAX_SLOTS)?;
+        let slot = self.slots.add(slot, MAX_ELEMENTS)?;
         self.serials.end += 1;
         self.len += 1;
         self.link_key(slot);
@@ -317,31 +317,27 @@ impl<R> Table<R> {
     /// Removes some of the buckets that a burst has left. Call it from each tick.
     pub(super) fn shrink(&mut self) {
         let surplus =
-            self.buckets.len().saturating_sub(KEPT_BUCKETS.max((2 * BUCKETS_PER_SLOT * self.len) as usize));
+            u64::from(self.bucket_count).saturating_sub(KEPT_BUCKETS.max(2 * BUCKETS_PER_SLOT * self.len));
         for _ in 0..surplus.min(MERGES_PER_TICK) {
-            let last = self.buckets.pop().unwrap_or(Bucket::EMPTY);
-            self.mask = self.buckets.len().next_power_of_two() - 1;
+            self.set_bucket_count(self.bucket_count - 1);
+            let last = self.buckets.remove(self.bucket_count);
             self.relink(last);
-        }
-        if self.buckets.len() < self.buckets.capacity() / 4 {
-            let mut smaller = Vec::new_in(self.heap().clone());
-            if smaller.try_reserve_exact(self.buckets.len()).is_ok() {
-                smaller.extend_from_slice(&self.buckets);
-                self.buckets = smaller;
-            }
         }
     }
 
     /// Adds a bucket, and splits the one whose slots may now belong there.
     #[cold]
     fn add_bucket(&mut self) -> Result<()> {
-        reserve(&mut self.buckets, 1)?;
-        let new = self.buckets.len();
-        self.buckets.push(Bucket::EMPTY);
-        self.mask = self.buckets.len().next_power_of_two() - 1;
-        let split = std::mem::replace(&mut self.buckets[new & (self.mask >> 1)], Bucket::EMPTY);
+        let new = self.buckets.add(Bucket::free(), MAX_ELEMENTS)?;
+        debug_assert_eq!(new, self.bucket_count);
+        self.set_bucket_count(new + 1);
+        let split = std::mem::replace(&mut self.buckets[new & (self.mask >> 1)], Bucket::free());
         self.relink(split);
         Ok(())
+    }
+
+    fn set_bucket_count(&mut self, count: u32) {
+        (self.bucket_count, self.mask) = (count, count.next_power_of_two() - 1);
     }
 
     /// Moves the slots of a bucket that is no longer in the table to their present buckets.
@@ -358,19 +354,19 @@ impl<R> Table<R> {
 
     /// A bucket that does not exist yet is still part of the one from which it will be split.
     #[inline(always)]
-    fn bucket(&self, hash: u32) -> usize {
-        let bucket = hash as usize & self.mask;
-        if bucket < self.buckets.len() { bucket } else { bucket & (self.mask >> 1) }
+    fn bucket(&self, hash: u32) -> u32 {
+        let bucket = hash & self.mask;
+        if bucket < self.bucket_count { bucket } else { bucket & (self.mask >> 1) }
     }
 
     #[inline(always)]
-    fn key_bucket(&self, slot: u32) -> usize {
+    fn key_bucket(&self, slot: u32) -> u32 {
         self.bucket(self[slot].key_hash)
     }
 
     /// The broker chooses connection numbers, so a multiplicative hash is enough. It also spreads aligned pointers.
     #[inline(always)]
-    fn connection_bucket(&self, connection: u64) -> usize {
+    fn connection_bucket(&self, connection: u64) -> u32 {
         self.bucket((connection.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) as u32)
     }
 

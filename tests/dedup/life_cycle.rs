@@ -164,13 +164,27 @@ fn the_memory_of_an_outage_is_released_under_continuous_traffic() {
 }
 
 #[test]
+fn the_table_of_open_publishes_grows_again_after_it_has_shrunk() {
+    let mut dedup = new(Options::default());
+    for burst in [0, 1] {
+        let numbers = burst * 100_000 + 1..burst * 100_000 + 20_000;
+        let writes = Vec::from_iter(numbers.clone().map(|number| begin(&mut dedup, number).unwrap()));
+        assert!(numbers.into_iter().all(|number| begin(&mut dedup, number).is_none()));
+        writes.into_iter().for_each(|write| dedup.reject(write).unwrap());
+        assert_eq!(answers(&mut dedup).len(), 2 * 19_999);
+        (0..20).for_each(|_| dedup.tick());
+        assert!(dedup.stats().bytes < 250_000, "{dedup:?}");
+    }
+}
+
+#[test]
 fn no_call_moves_all_open_publishes() {
     let mut dedup = new(Options::default());
     let mut bytes = 0;
     for number in 1..=70_000 {
         _ = dedup.arrive(Some(key(number)), number, number).unwrap();
         let growth = dedup.stats().bytes - std::mem::replace(&mut bytes, dedup.stats().bytes);
-        assert!(growth <= 4096 + 40 * number, "{growth} bytes at {number}"); // only the buckets' array doubles
+        assert!(growth <= 8192 + number, "{growth} bytes at {number}"); // only the tables of segments double
     }
 }
 

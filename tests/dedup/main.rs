@@ -56,9 +56,13 @@ fn answers(dedup: &mut Dedup) -> Vec<(u64, Outcome)> {
     std::iter::from_fn(|| dedup.next_answer()).map(|answer| (answer.reply, answer.outcome)).collect()
 }
 
+// Each input gets a thread, whose clocks start at the time of the pinned receipts, and do not affect the fuzzer's.
 #[cfg(fuzzing)]
-libfuzzer_sys::fuzz_target!(|input: &[u8]| match input {
-    [0, rest @ ..] => _ = model::run(common::Random { seed: 0, input: rest }, rest.len() as u64 / 2),
-    [1, rest @ ..] => receipts::check_load(&receipts::with_checksum(rest)),
-    _ => receipts::check_load(input),
-});
+libfuzzer_sys::fuzz_target!(|input: &[u8]| std::thread::scope(|scope| {
+    scope.spawn(|| match input {
+        [0, rest @ ..] => _ = model::run(common::Random { seed: 0, input: rest }, rest.len() as u64 / 2),
+        [1, rest @ ..] => receipts::check_load(&receipts::with_checksum(rest)),
+        [2, rest @ ..] => receipts::check_load(&receipts::with_header(rest)),
+        _ => receipts::check_load(input),
+    });
+}));

@@ -29,6 +29,15 @@ pub fn with_checksum(bytes: &[u8]) -> Vec<u8> {
     [bytes, &key_from_bytes(bytes, &[0; 16])[..8]].concat()
 }
 
+/// Builds intact receipts from arbitrary times and IDs, which a fuzzer would hardly find by itself.
+#[cfg(fuzzing)]
+pub fn with_header(bytes: &[u8]) -> Vec<u8> {
+    let header = bytes_of(WITH_THEIR_VALUES);
+    let receipt =
+        |part: &[u8; 56]| with_checksum(&[&header[..8], &part[..8], &header[16..24], &part[8..]].concat());
+    bytes.as_chunks().0.iter().flat_map(receipt).collect()
+}
+
 /// Checks that any input is either loaded, and can then be saved and freed, or is refused without a change.
 pub fn check_load(bytes: &[u8]) {
     let mut dedup = new(WITH_VALUES);

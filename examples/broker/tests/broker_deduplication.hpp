@@ -128,16 +128,20 @@ TEST_CASE("expired_ids_leave_memory_at_once_and_the_store_with_the_next_key") {
 }
 
 TEST_CASE("expired_ids_do_not_keep_a_disk_full") {
-    Rig rig;
-    rig.sql({"WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 300)"
-             " INSERT INTO keys SELECT 1000 * i, 1 << 50, zeroblob(16000) FROM n"});
-    rig.stop();
-    rig.store.reset();
-    disk::free_bytes = 0;
-    rig.restart();
-    for (int number = 1; number <= 3; ++number) rig.publish("q", order(number, 900'000));
-    rig.wait_for_stored(3);
-    rig.wait_for_log("cannot extend");
+    for (const std::string time : {"1 << 50", "1 << 62"}) { // in the past, and from a clock that was ahead
+        Rig rig;
+        rig.sql({"WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 300)"
+                 " INSERT INTO keys SELECT 1000 * i, " +
+                 time + ", zeroblob(16000) FROM n"});
+        rig.stop();
+        rig.store.reset();
+        rig.limits.id_window = 1s;
+        disk::free_bytes = 0;
+        rig.restart();
+        for (int number = 1; number <= 3; ++number) rig.publish("q", order(number, 900'000));
+        rig.wait_for_stored(3);
+        rig.wait_for_log("cannot extend");
+    }
 }
 
 TEST_CASE("at_max_ids_only_new_ids_wait_and_no_window_is_shortened") {
