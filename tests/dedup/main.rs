@@ -59,10 +59,11 @@ fn answers(dedup: &mut Dedup) -> Vec<(u64, Outcome)> {
 // Each input gets a thread, whose clocks start at the time of the pinned receipts, and do not affect the fuzzer's.
 #[cfg(fuzzing)]
 libfuzzer_sys::fuzz_target!(|input: &[u8]| std::thread::scope(|scope| {
-    scope.spawn(|| match input {
+    let thread = scope.spawn(|| match input {
         [0, rest @ ..] => _ = model::run(common::Random { seed: 0, input: rest }, rest.len() as u64 / 2),
         [1, rest @ ..] => receipts::check_load(&receipts::with_checksum(rest)),
         [2, rest @ ..] => receipts::check_load(&receipts::with_header(rest)),
         _ => receipts::check_load(input),
     });
+    thread.join().unwrap(); // unlike the scope, this waits for its destructors, so that the leak check sees them
 }));
