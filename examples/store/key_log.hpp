@@ -85,7 +85,7 @@ class KeyLog {
 
     std::uint64_t last_expired(std::uint64_t max_total, std::uint64_t max_rows) {
         const std::int64_t now = wall_clock();
-        if (marked_at_ < now - window_ || marked_at_ > now) {
+        if (now >= min_time && (marked_at_ < now - window_ || marked_at_ > now)) { // or setting the clock would expire all rows
             expired_total_ = marked_at_ > now ? 0 : marked_total_;
             marked_total_ = max_total, marked_at_ = now;
         }

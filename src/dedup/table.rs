@@ -3,8 +3,8 @@
 //! Each has a slot, which it keeps, so a handle is a slot number and a serial number. Two hash tables find the
 //! publishes of a key and of a connection. Both are chained through the slots, so that a publish never needs more memory
 //! once it has its slot. They use linear hashing, which adds or removes one bucket at a time, so that the publishes of a
-//! long write outage do not pause the broker. Only splitting or merging a connection's bucket takes time in proportion to
-//! its open publishes, as closing it does.
+//! long write outage do not pause the broker. Splitting or merging a bucket does visit all of its slots, which
+//! can be many if they are on one connection, or are waiting copies of one message.
 //!
 //! # Invariants
 //! 1. A `Waiting` or `Writing` slot with a key is in its key's bucket. A `Writing` one precedes all others with its key,

@@ -8,6 +8,14 @@
 #include <cstdint>
 #include <string>
 
+template class queuecore::Deduplicator<int>;
+template class queuecore::Deduplicator<std::string>;
+
+void instantiate_member_templates(queuecore::Deduplicator<int>& dedup) {
+    dedup.begin_write({}, [](const qc_dedup_write& /*write*/) {});
+    dedup = queuecore::Deduplicator<int>(std::chrono::seconds(1), {});
+}
+
 template class queuecore::History<int>;
 template class queuecore::History<std::string>;
 template class BloombergLP::bmqc::OrderedHashMapWithHistory<std::uint64_t, int, std::hash<std::uint64_t>>;

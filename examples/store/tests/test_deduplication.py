@@ -162,6 +162,20 @@ class WrongClock(StoreTest):
             self.assertEqual(self.future_rows(broker), 10, kind)
             self.assert_idle_correction(broker)
 
+    def test_a_failed_commit_before_the_clock_is_set_expires_no_id(self) -> None:
+        for kind in KINDS:
+            broker = self.publish_in_the_future(kind)
+            self.assertEqual(self.accepted_after_restart(broker, 1000 - int(time.time())), [], kind)
+            client = broker.connect()
+            with connect(broker) as database:
+                database.execute("BEGIN IMMEDIATE")
+                client.write(send_frame(OTHER, 0, with_id=True))
+                client.flush()
+                broker.wait_for_log("database is locked")
+                self.set_ahead(MONTH)
+            client.expect("RECEIPT")
+            self.assertEqual(self.accepted_after_restart(broker, MONTH), [], kind)
+
     def test_ids_expire_if_the_clock_is_corrected_while_the_broker_is_idle(self) -> None:
         for kind in KINDS:
             self.assert_idle_correction(self.publish_in_the_future(kind))

@@ -64,7 +64,8 @@ impl KeyLog {
         max_rows: u32,
     ) -> rusqlite::Result<usize> {
         let oldest_valid = now - self.window_ns;
-        if !(oldest_valid..=now).contains(&self.marked_at) {
+        // A mark from before the clock is set would expire all rows once it is.
+        if now >= MIN_TIME && !(oldest_valid..=now).contains(&self.marked_at) {
             self.expired_total = if self.marked_at > now { 0 } else { self.marked_total };
             (self.marked_total, self.marked_at) = (max_total, now);
         }
