@@ -1,6 +1,6 @@
 //! Deduplicates the publishes to a durable queue, whose store commits at once, and keeps the IDs across a restart.
 
-use queuecore::dedup::{Deduplicator, Options, receipt};
+use queuecore::dedup::{Deduplicator, Options, Outcome, receipt};
 use queuecore::{Heap, Result};
 use std::time::Duration;
 
@@ -43,11 +43,11 @@ fn on_publish(dedup: &mut Deduplicator<u64>, store: &mut Store, connection: u64,
         if is_stored { dedup.stored(write)? } else { dedup.reject(write)? }
     }
     while let Some(answer) = dedup.next_answer() {
-        println!(
-            "copy {}: {}",
-            answer.reply,
-            if answer.outcome.is_stored() { "confirmed" } else { "rejected" }
-        );
+        match answer.outcome {
+            Outcome::Stored(_) | Outcome::Duplicate(_) => println!("copy {}: confirmed", answer.reply),
+            Outcome::Rejected | Outcome::Refused => println!("copy {}: rejected", answer.reply),
+            Outcome::Closed => {} // its number may already belong to another connection
+        }
     }
     Ok(())
 }
