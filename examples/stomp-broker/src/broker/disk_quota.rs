@@ -13,6 +13,8 @@
 use crate::Result;
 use queuecore::usage::{AcquireError, Options, Reservation, Usage};
 use queuecore::{Heap, Shared};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 /// A result may be this much larger than its job, for headers such as a correlation ID.
 const EXTRA_RESULT_BYTES: u64 = 256;
@@ -36,32 +38,27 @@ pub struct Grant {
     is_borrowed: bool,
 }
 
-impl Grant {
-    /// Call it when the message's write is submitted. The bytes then count until `release`.
-    pub fn keep(self, client: &mut Holdings) {
-        let bytes = self.bytes.detach();
-        if self.is_borrowed {
-            client.borrowed_bytes += bytes;
-        }
-    }
-}
-
 /// Clones share one tracker.
 #[derive(Clone)]
 pub struct DiskQuota {
+    /// Counts the grants and `kept_bytes`.
     stored: Shared<Usage>,
+    /// The bytes of the messages that were given to the writer. If a recount has released a vanished row whose message
+    /// is then acknowledged, this is too low until the next recount, and can be negative, which a tracker cannot. Only
+    /// the holder of the broker's lock changes it.
+    kept_bytes: Arc<AtomicI64>,
     limit: u64,
 }
 
 impl DiskQuota {
     pub fn new(limit: u64) -> Result<DiskQuota> {
         let stored = Usage::new(Options { limit: limit / 100 * 45, ..Options::default() }, &Heap::default())?;
-        Ok(DiskQuota { stored, limit })
+        Ok(DiskQuota { stored, kept_bytes: Arc::default(), limit })
     }
 
     /// Counts the messages that are in the store at startup. They can exceed a limit that has been lowered.
     pub fn recover(&self, bytes: u64) -> Result {
-        Ok(self.stored.increase(bytes)?)
+        self.change_kept(bytes.try_into()?)
     }
 
     /// Waits until the bytes fit into the producers' part.
@@ -76,7 +73,7 @@ impl DiskQuota {
     }
 
     pub fn bytes(&self) -> u64 {
-        self.stored.bytes().max(0) as u64 // it can be negative between two recounts
+        self.stored.bytes() as u64
     }
 
     pub fn waiting_producers(&self) -> usize {
@@ -94,6 +91,15 @@ impl DiskQuota {
         Ok(Grant { bytes: self.stored.adopt(bytes)?.into_owned(), is_borrowed })
     }
 
+    /// Call it when the message's write is submitted. The bytes then count until `release`.
+    pub fn keep(&self, grant: Grant, client: &mut Holdings) -> Result {
+        let bytes = grant.bytes.bytes();
+        if grant.is_borrowed {
+            client.borrowed_bytes += bytes;
+        }
+        self.change_kept(bytes.try_into()?)
+    }
+
     /// Call it when a worker no longer holds a message. Near the limit, it repays only the bytes that are deleted, so
     /// that its extra headers and NACKs add at most one more window before it is refused.
     pub fn repay(&self, worker: &mut Holdings, message_bytes: u64, is_deleted: bool) {
@@ -109,12 +115,18 @@ impl DiskQuota {
 
     /// Releases the bytes of vanished rows, or counts them again if they were released twice.
     pub fn correct(&self, lost_bytes: i64) -> Result {
-        let bytes = lost_bytes.unsigned_abs();
-        if lost_bytes >= 0 { self.release(bytes) } else { self.recover(bytes) }
+        self.change_kept(-lost_bytes)
     }
 
     /// Call it when a delete is submitted. The writer frees that space before it is needed for an insert.
     pub fn release(&self, bytes: u64) -> Result {
-        Ok(self.stored.decrease(bytes)?)
+        self.change_kept(-i64::try_from(bytes)?)
+    }
+
+    fn change_kept(&self, change: i64) -> Result {
+        let before = self.kept_bytes.fetch_add(change, Ordering::Relaxed);
+        let difference = (before + change).max(0) - before.max(0);
+        let bytes = difference.unsigned_abs();
+        Ok(if difference >= 0 { self.stored.increase(bytes) } else { self.stored.decrease(bytes) }?)
     }
 }

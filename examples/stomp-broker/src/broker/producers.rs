@@ -35,7 +35,7 @@ impl Broker {
             Err(error) => return self.withdraw(writes).and(Err(error)), // or its retries would wait indefinitely
         };
         let client = &mut self.clients[arrival.client];
-        disk.keep(&mut client.holdings);
+        self.disk.keep(disk, &mut client.holdings)?;
         client.outbox.begin_write();
         self.writer.insert(Insert { id, content, writes, new_queue_name, queue, _budget: budget });
         Ok(())
