@@ -22,6 +22,26 @@ use crate::memory::Shared;
 use crate::sync::{self, Ordering::*, tsan};
 use std::ptr;
 
+/// The result of counting a change at all levels. The result for a tree is the maximum of those of its levels.
+#[must_use = "a wake-up is lost unless this reaches `run_wakeups`"]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)] // It is an argument of an `extern "C"` function.
+pub(crate) enum Changed {
+    /// Nothing remains to be done.
+    Done,
+    /// The caller must run the wake-ups.
+    NeedsWakeups,
+    /// A level's count had become negative, and was corrected (`excess_release.rs`). The wake-ups must run too.
+    StoppedAtZero,
+}
+
+impl Changed {
+    #[inline(always)]
+    pub fn wakeups(self) -> Wakeups {
+        Wakeups::needed_if(self != Changed::Done)
+    }
+}
+
 /// The result of `reserve_quickly`.
 #[must_use = "pass it to `finish_reservation`"]
 #[derive(Clone, Copy, PartialEq)]
@@ -47,7 +67,7 @@ impl Shared<Usage> {
     /// Counts a change at all levels, and then runs the wake-ups if needed. The caller must hold no lock.
     #[inline(always)]
     pub(crate) fn change(&self, bytes: i64) {
-        self.run_wakeups(self.add(bytes));
+        self.run_wakeups(self.add(bytes).wakeups());
     }
 
     /// Completes a reservation after `reserve_quickly`: runs the wake-ups, and retries a refusal with the exact usage.
@@ -102,7 +122,7 @@ impl Usage {
     /// Counts a change at all levels. Every slow path leaves the loop through a tail call, so that the fast path does
     /// not have to save registers.
     #[inline(always)]
-    pub(crate) fn add(&self, change: i64) -> Wakeups {
+    pub(crate) fn add(&self, change: i64) -> Changed {
         if tsan::is_active() {
             return self.add_with_calls(change);
         }
@@ -119,7 +139,7 @@ impl Usage {
             } else if let Some(slow_path) = level.counter.add_to_total(change) {
                 return level.finish_adding(change, slow_path);
             }
-            let Some(parent) = &level.parent else { return Wakeups::NotNeeded };
+            let Some(parent) = &level.parent else { return Changed::Done };
             level = parent;
         }
     }
@@ -128,22 +148,35 @@ impl Usage {
     /// reports the change to ThreadSanitizer.
     #[cold]
     #[inline(never)]
-    pub(crate) fn add_with_calls(&self, change: i64) -> Wakeups {
-        let (processor, mut wakeups) = (sync::processor(), Wakeups::NotNeeded);
-        for counter in self.counters() {
-            tsan::release(counter);
-            wakeups |= counter.add(change, processor);
+    pub(crate) fn add_with_calls(&self, change: i64) -> Changed {
+        let (processor, mut changed) = (sync::processor(), Changed::Done);
+        for level in self.levels() {
+            tsan::release(&level.counter);
+            changed = changed.max(level.check_change(level.counter.add(change, processor)));
         }
-        wakeups
+        changed
     }
 
     /// Completes the slow path at this level, and counts the change at the levels above. It does not use `add` for
     /// those levels, because the two functions could then recurse once per level and overflow the stack in a deep tree.
     #[cold]
     #[inline(never)]
-    pub(crate) fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Wakeups {
-        let wakeups = self.counter.finish(change, slow_path);
-        self.parent.as_ref().map_or(wakeups, |parent| wakeups | parent.add_with_calls(change))
+    pub(crate) fn finish_adding(&self, change: i64, slow_path: SlowPath) -> Changed {
+        let changed = self.check_change(self.counter.finish(change, slow_path));
+        self.parent.as_ref().map_or(changed, |parent| changed.max(parent.add_with_calls(change)))
+    }
+
+    /// Corrects this level's count if a change has made it negative. That happens before the parents count the change,
+    /// so that they never offer the excess bytes to a reservation.
+    #[inline(always)]
+    pub(super) fn check_change(&self, wakeups: Wakeups) -> Changed {
+        match wakeups {
+            Wakeups::NotNeeded => Changed::Done,
+            Wakeups::Needed if self.counter.total.load(Acquire) < 0 && self.stop_at_zero() => {
+                Changed::StoppedAtZero
+            }
+            Wakeups::Needed => Changed::NeedsWakeups,
+        }
     }
 
     /// Tries to reserve bytes at all levels without taking a tracker's lock. A refusal is not final.

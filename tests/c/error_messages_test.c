@@ -42,6 +42,12 @@ static void tracker_errors_say_what_to_do(void) {
     CHECK_EQUAL(qc_usage_admit_async(memory, 10, block_in_callback, memory, &ticket), QC_OK);
     CHECK_EQUAL(qc_usage_decrease(memory, 1000), QC_OK);
     FAILS(qc_usage_cancel(memory, ticket), QC_ERR_NOT_FOUND, "release any bytes");
+
+    qc_usage_stats stats = {.struct_size = sizeof stats};
+    FAILS(qc_usage_decrease(memory, 11), QC_ERR_MISUSE, "release each message's bytes once");
+    CHECK_EQUAL(qc_usage_get_stats(memory, &stats), QC_OK);
+    CHECK_EQUAL(stats.bytes, 0);
+    CHECK_EQUAL(stats.excess_releases, 1);
     qc_usage_destroy(memory);
 }
 

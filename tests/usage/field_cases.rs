@@ -29,15 +29,16 @@ fn a_child_is_full_with_its_parent() {
 
 /// [pulsar 26469]
 #[test]
-fn a_negative_level_never_admits_more_than_the_limit() {
+fn a_second_release_never_admits_more_than_the_limit() {
     let usage = tracker(1000, None);
     usage.increase(100).unwrap();
     usage.decrease(100).unwrap();
-    usage.decrease(100).unwrap();
-    assert_eq!((usage.bytes(), usage.percent()), (-100, 0));
+    assert!(matches!(usage.decrease(100), Err(Error::Misuse(..))));
+    assert_eq!((usage.bytes(), usage.percent()), (0, 0));
     assert!(matches!(usage.try_reserve(1050), Err(Error::Full { .. })));
     assert!(matches!(usage.reserve(1050, None), Err(Error::Full { .. })));
     usage.try_reserve(1000).unwrap();
+    assert!(matches!(usage.try_reserve(1), Err(Error::Full { .. })));
 }
 
 /// [datafusion 4328, comet 6127]

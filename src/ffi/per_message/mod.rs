@@ -14,7 +14,7 @@ use super::common::{fail, qc_status};
 use super::usage::{arguments, call_usage, qc_usage, tracker};
 use crate::error::Error;
 use crate::memory::Shared;
-use crate::usage::{Next, SlowPath, Usage, Wakeups};
+use crate::usage::{Changed, Next, SlowPath, Usage};
 
 /// Calls the step that a [`Next`] names. It is a macro because a function would have to take the level by reference.
 macro_rules! take_step {
@@ -84,7 +84,7 @@ unsafe extern "C" fn finish(
     slow_path: SlowPath,
 ) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
-    unsafe { run_wakeups_if_needed(usage, (*level).finish_adding(change, slow_path)) }
+    unsafe { run_wakeups_if_needed(usage, change, (*level).finish_adding(change, slow_path)) }
 }
 
 /// # Safety
@@ -92,26 +92,29 @@ unsafe extern "C" fn finish(
 #[inline(never)]
 unsafe extern "C" fn add_with_calls(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
-    unsafe { run_wakeups_if_needed(usage, (*level).add_with_calls(change)) }
+    unsafe { run_wakeups_if_needed(usage, change, (*level).add_with_calls(change)) }
 }
 
 /// # Safety
 /// As for `count`.
 #[inline(always)]
-unsafe fn run_wakeups_if_needed(usage: *const qc_usage, wakeups: Wakeups) -> qc_status {
+unsafe fn run_wakeups_if_needed(usage: *const qc_usage, change: i64, changed: Changed) -> qc_status {
     // SAFETY: the caller guarantees the pointer.
-    if wakeups == Wakeups::Needed { unsafe { run_wakeups(usage) } } else { qc_status::QC_OK }
+    if changed == Changed::Done { qc_status::QC_OK } else { unsafe { run_wakeups(usage, change, changed) } }
 }
 
-/// Grants waiting requests and runs callbacks.
+/// Grants waiting requests and runs callbacks. An increase can reveal an earlier excess release, but does not fail.
 ///
 /// # Safety
 /// As for `count`.
 #[cold]
 #[inline(never)]
-unsafe extern "C" fn run_wakeups(usage: *const qc_usage) -> qc_status {
+unsafe extern "C" fn run_wakeups(usage: *const qc_usage, change: i64, changed: Changed) -> qc_status {
+    let finish = |usage: &Shared<Usage>| {
+        if change < 0 { usage.finish_decrease(changed) } else { Ok(usage.run_wakeups(changed.wakeups())) }
+    };
     // SAFETY: the caller guarantees the pointer.
-    unsafe { call_usage(usage, |usage| Ok(usage.run_wakeups(Wakeups::Needed))) }
+    unsafe { call_usage(usage, finish) }
 }
 
 /// Reports what is wrong with the arguments.

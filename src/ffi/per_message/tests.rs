@@ -82,8 +82,9 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
             let origin = random.below(limits.len() as u64) as usize;
             let most = if random.one_in(unless_miri(300, 3)) { 60_000_000 } else { 2000 };
             let size = random.below(most) as i64;
-            let is_increase = bytes[origin] < 0 || (bytes[0] < 150_000_000 && random.one_in(2));
-            let change = if is_increase { size } else { -size };
+            let own_bytes = bytes[origin] - bytes.get(origin + 1).unwrap_or(&0);
+            let is_increase = bytes[0] < 150_000_000 && random.one_in(2);
+            let change = if is_increase { size } else { -size.min(own_bytes) };
             *(if levels[origin].usage.is_sharded() { &mut sharded } else { &mut exact }) += 1;
             levels[origin].change(change);
             bytes[..=origin].iter_mut().for_each(|bytes| *bytes += change);
@@ -94,11 +95,11 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
                 assert_eq!(level.is_full(), is_full, "seed {seed}, step {step}, level {index}");
                 level.usage.check(bytes[index]);
             }
-            let percent = bytes[watched].max(0) * 100 / limits[watched];
+            let percent = bytes[watched] * 100 / limits[watched];
             assert_eq!(reported.load(Relaxed), percent, "seed {seed}, step {step}");
             // Polling the percentage keeps a tracker out of sharded mode, so this is rare.
             if random.one_in(unless_miri(500, 5)) {
-                let percent = bytes[origin].max(0) * 100 / limits[origin];
+                let percent = bytes[origin] * 100 / limits[origin];
                 assert_eq!(levels[origin].percent(), percent, "seed {seed}, step {step}");
             }
             full += u64::from(is_full);

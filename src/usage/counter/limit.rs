@@ -24,7 +24,7 @@ impl Counter {
     /// Whether a reservation of `bytes` may be added to this value of `total`.
     #[inline]
     pub(in crate::usage) fn fits(&self, total: i64, bytes: i64, may_take_set_aside: bool) -> bool {
-        // Even with a negative usage, a reservation must not be larger than the limit.
+        // Even if `total` is negative, a reservation must not be larger than the limit.
         let end = total.max(0).saturating_add(bytes);
         end <= self.reservable.load(Relaxed)
             || end <= self.limit() && (may_take_set_aside || !self.is_setting_aside())

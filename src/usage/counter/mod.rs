@@ -47,6 +47,8 @@
 //! 7. A binding such as Java's updates the counter directly, and calls native code when `total` is out of bounds. If it
 //!    watches the percentage, the bounds stay empty until it has been told of a new percentage (`has_changed`). Every
 //!    change thus makes a native call, and one of these calls reports the percentage.
+//! 8. `low` is at least 0, unless the usage was negative when the bounds were set. A release that makes `total` negative
+//!    therefore takes the slow path, which corrects it (`excess_release.rs`).
 //!
 //! # Why a reservation cannot exceed the limit
 //! The usage is never above `total` (invariant 1), so it is enough that neither reservations nor precharge take `total`
@@ -119,6 +121,9 @@ pub(super) struct Counter {
     /// Set when sampling detects contention. The next wake-ups allocate the shards, because the broker's allocator must
     /// not run under the counter's lock.
     pub(super) is_contended: AtomicBool,
+    /// Set once `raise_to_zero` has corrected the count. It is only used under the counter's lock, but does not fit
+    /// into `state` without leaving this cache line.
+    was_corrected: AtomicBool,
     /// The counter's lock, which the fast paths never take.
     state: Mutex<State>,
 
@@ -172,13 +177,14 @@ impl Counter {
             thresholds: Thresholds::new(),
             countdown: sync::Hint::new(BETWEEN_SAMPLES),
             is_contended: AtomicBool::new(false),
+            was_corrected: AtomicBool::new(false),
             state: Mutex::new(State {
                 usage_range: -NEVER..NEVER,
                 caches_percent: false,
                 contention: Contention::default(),
             }),
             high: AtomicI64::new(NEVER),
-            low: AtomicI64::new(-NEVER),
+            low: AtomicI64::new(0),
             unit: AtomicI64::new(0),
             shards: Shards::new(heap),
             percents: AtomicU64::new(ALL_PERCENTS),

@@ -12,6 +12,10 @@ use super::percent::{EVERY_STEP, lowest_usage_at, percent_of};
 use super::{ALL_PERCENTS, CAPACITY, Counter, LARGEST_CHANGE, MAX_BYTES, NO_PERCENT, SHARDED, State};
 use crate::sync::{self, Ordering::*};
 
+/// The largest `unit`, as a multiple of the size of a change. A refill then serves thousands of changes, so larger shards
+/// would hardly be faster, but they would hide more bytes that were released twice (`excess_release.rs`).
+const MOST_CHANGES_PER_UNIT: i64 = 1024;
+
 /// Multiplies `rebalance_period` in sharded mode, where a rebalance costs more because it has to drain every shard.
 const SHARDED_PERIOD_FACTOR: i32 = 16;
 
@@ -56,15 +60,24 @@ impl Counter {
         let (usage, limit) = (self.total.load(Acquire), self.limit());
         let (mut low, mut high) =
             (state.usage_range.start, state.usage_range.end.min(self.reservable.load(Relaxed)));
+        // A lower bound of 0 would leave no room for shards in an almost empty tracker, which is the usual state of a
+        // healthy broker. So it applies only to `total`, until the broker has once released too much. From then on,
+        // it applies to the usage, and no excess release can hide in a shard.
+        let lowest_total = self.low.load(Relaxed).min(0);
+        if self.was_corrected.load(Relaxed) {
+            low = low.max(lowest_total);
+        }
         if !(low..high).contains(&usage) {
             return;
         }
+        let largest_unit = change.abs().max(1).saturating_mul(MOST_CHANGES_PER_UNIT);
         let all_units = CAPACITY * (self.shards.len() as i64 + 1);
         // Sharded mode raises the lower bound by the shards' full capacity (invariant 3), but precharge raises `total`
         // by only half of that on average. Large shards would therefore leave `total` below the bound. Cap their
         // combined capacity at `(usage - low) / 2` to keep a margin.
-        let unit_within =
-            |low: i64, high: i64| (high - usage.max(0)).min((usage - low) / 2).min(MAX_BYTES) / all_units;
+        let unit_within = |low: i64, high: i64| {
+            ((high - usage.max(0)).min((usage - low) / 2).min(MAX_BYTES) / all_units).min(largest_unit)
+        };
         let unit_without_thresholds = unit_within(low, high);
 
         let (mut percents, mut percent) = (self.thresholds.around(percent_of(usage, limit)), NO_PERCENT);
@@ -90,7 +103,7 @@ impl Counter {
             high <= self.reservable.load(Relaxed) && self.unit.load(Relaxed) == 0,
             "sharded mode must start from exact mode, with bounds within the reservable bytes"
         );
-        self.low.store(low + unit * all_units, Release);
+        self.low.store((low + unit * all_units).max(lowest_total), Release);
         self.high.store(high, Release);
         // Another thread may have changed `total` and checked it against the old, wider bounds. This read-modify-write
         // sees any such change (invariant 5), and the counter stays in exact mode if `total` is outside the new bounds.
@@ -113,6 +126,17 @@ impl Counter {
             self.drain_shards();
         }
         self.total.load(Acquire)
+    }
+
+    /// Drains the shards, and raises a negative usage to 0 if `is_allowed` returns true after the usage has been read.
+    /// Returns the bytes that it has added. The caller must then invalidate the bounds.
+    pub(in crate::usage) fn raise_to_zero(&self, is_allowed: impl Fn() -> bool) -> i64 {
+        let state = sync::lock(&self.state);
+        self.make_exact(&state);
+        let raise = |total: i64| (total < 0 && is_allowed()).then_some(0);
+        let Ok(total) = self.total.try_update(AcqRel, Acquire, raise) else { return 0 };
+        self.was_corrected.store(true, Relaxed);
+        -total
     }
 
     /// Switches to exact mode by draining the shards, and restarts the countdown to the next rebalance. Returns false

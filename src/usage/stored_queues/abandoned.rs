@@ -152,7 +152,7 @@ impl PoolOwner {
     fn subtract_abandoned(&self) -> Wakeups {
         let (taken, mut wakeups) = (self.take_abandoned(), Wakeups::NotNeeded);
         for source in Source::ALL.into_iter().filter(|source| taken[*source] > 0) {
-            wakeups |= self.tracker(source).add(-(taken[source] as i64));
+            wakeups |= self.tracker(source).add(-(taken[source] as i64)).wakeups();
         }
         wakeups
     }

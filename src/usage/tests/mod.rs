@@ -6,6 +6,8 @@
 mod abandoned;
 #[cfg(not(loom))]
 mod costs;
+#[cfg(all(feature = "capi", not(loom)))]
+mod excess_release;
 #[cfg(not(loom))]
 mod fairness;
 #[cfg(not(loom))]

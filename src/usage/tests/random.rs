@@ -50,7 +50,7 @@ fn one_thread_gets_what_arithmetic_says() {
                     usage.set_limit(limit as u64).unwrap();
                 }
                 1 => {
-                    bytes = amount - limit / 2;
+                    bytes = amount;
                     usage.set_bytes(bytes).unwrap();
                 }
                 2..10 => {
@@ -62,16 +62,16 @@ fn one_thread_gets_what_arithmetic_says() {
                     usage.increase(amount as u64).unwrap();
                     bytes += amount;
                 }
-                _ if bytes > -limit => {
+                _ => {
+                    let amount = amount.min(bytes);
                     usage.decrease(amount as u64).unwrap();
                     bytes -= amount;
                 }
-                _ => {}
             }
             if random.below(4) == 0 {
                 usage.check(bytes);
             }
-            let now = (bytes.max(0) * 100 / limit) as i32 / step * step;
+            let now = (bytes * 100 / limit) as i32 / step * step;
             assert_eq!(usage.percent(), now);
             let expected = if listens && now != percent { vec![(percent, now)] } else { vec![] };
             assert_eq!(std::mem::take(&mut *events.lock()), expected);
@@ -220,7 +220,7 @@ fn credit_changes_no_answer() {
             PLAYED.set(Some(random.below(8) as usize));
             let most = if random.below(500) == 0 { limit / 10 } else { limit / 5000 };
             let amount = 1 + random.below(most);
-            if (bytes < goal) == (random.below(5) == 0) {
+            if (bytes < goal) == (random.below(5) == 0) && amount <= bytes {
                 usage.decrease(amount as u64).unwrap();
                 bytes -= amount;
             } else if seed % 3 == 0 {
@@ -230,7 +230,7 @@ fn credit_changes_no_answer() {
                 assert_eq!(usage.try_reserve(amount as u64).is_ok(), bytes + amount <= limit, "seed {seed}");
                 bytes += if bytes + amount <= limit { amount } else { 0 };
             }
-            let (percent, mark) = (bytes.max(0) * 100 / limit, random.of(&marks));
+            let (percent, mark) = (bytes * 100 / limit, random.of(&marks));
             assert_eq!(usage.is_below(mark as u32), percent < mark, "seed {seed}");
             assert!(seed % 4 != 0 || reported.load(SeqCst) == percent, "seed {seed}");
             if seed % 4 == 1 || random.below(3000) == 0 {

@@ -390,7 +390,7 @@ impl Usage {
         if node.is_some() && request.is_for_space_at(self) {
             waiters.waiting -= 1;
             locked.waits += u64::from(waited.is_some());
-            locked.waited += waited.unwrap_or_default();
+            locked.waited_us += waited.unwrap_or_default().as_micros() as u64;
         }
         drop(locked);
         if needs_no_timer {
@@ -441,7 +441,7 @@ impl Access<'_> {
                 return (ending, wakeups);
             }
         }
-        (EndResult::NotEnded, wakeups | self.payer().add(-self.bytes()))
+        (EndResult::NotEnded, wakeups | self.payer().add(-self.bytes()).wakeups())
     }
 
     /// Sets the request's outcome, unless the request already has one. For any outcome but `Cancelled`, this method

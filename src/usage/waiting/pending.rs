@@ -100,7 +100,7 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         if let bytes @ 1.. = self.take() {
-            self.wakeups |= self.request.payer().add(-(bytes as i64));
+            self.wakeups |= self.request.payer().add(-(bytes as i64)).wakeups();
         }
         self.request.origin.run_wakeups(self.wakeups);
     }

@@ -76,6 +76,13 @@ impl Shared<Usage> {
                 locked = self.lock();
             }
             let Snapshot { usage, next } = self.update_bounds(&mut locked, None);
+            // Draining the shards can reveal an excess release, which no thread has seen in `total`.
+            if usage < 0 && !self.may_be_negative() {
+                drop(locked);
+                for_parents |= Wakeups::needed_if(self.stop_at_zero());
+                locked = self.lock();
+                continue;
+            }
             if locked.notifier.is_some() {
                 return for_parents;
             }

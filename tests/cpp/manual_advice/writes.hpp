@@ -65,12 +65,13 @@ inline std::size_t peak_backlog(StoredBytes rule, std::uint64_t recovered) {
     broker.every(ms, [&] {
         consumed += broker.group.pull(queue.id, 1, [&](const auto& message) {
             broker.ack(queue, message.sequence);
-            stored.decrease(message.size_bytes);
+            qc_usage_decrease(stored.c_ptr(), message.size_bytes); // fails for bytes that were never counted
         });
     });
     broker.run(second);
     CHECK_EQUAL(consumed, recovered + 300);
-    if (rule == StoredBytes::tracked) CHECK_EQUAL(stored.bytes(), 0);
+    CHECK_EQUAL(stored.bytes(), 0);
+    CHECK_EQUAL(stored.stats().excess_releases, rule == StoredBytes::reset_by_restart ? recovered : 0);
     return peak;
 }
 

@@ -40,6 +40,7 @@ fn the_thread_that_reaches_the_limit_sees_it() {
 fn two_threads_allocate_the_shards() {
     model(1, || {
         let usage = tracker(BIG, None);
+        usage.change(6);
         usage.counter.countdown.store(0, Relaxed);
         let grow_and_count = |usage: &Shared<Usage>| {
             usage.counter.shards.allocate();
@@ -49,7 +50,7 @@ fn two_threads_allocate_the_shards() {
         let other = spawn(1, &usage, grow_and_count);
         grow_and_count(&usage);
         other.join().unwrap();
-        usage.check(-4);
+        usage.check(2);
     });
 }
 

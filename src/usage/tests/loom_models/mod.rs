@@ -4,6 +4,7 @@
 mod bindings;
 mod counting;
 mod cursors;
+mod excess_release;
 mod futures;
 mod steps;
 mod waiting;

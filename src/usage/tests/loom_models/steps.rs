@@ -1,22 +1,21 @@
 //! The steps of the C interface on up to three levels, racing with each other and with the calls of the Rust API.
 
 use super::*;
-use crate::usage::counter::Wakeups;
 use crate::usage::steps::Next;
 
 /// Takes the same steps as `qc_usage_increase` and `qc_usage_decrease`.
 fn change_in_steps(usage: &Shared<Usage>, change: i64) {
     let mut next = usage.add_to_totals(change);
-    let wakeups = loop {
+    let changed = loop {
         next = match next {
-            Next::Done => break Wakeups::NotNeeded,
+            Next::Done => break Changed::Done,
             Next::Totals(level) => level.add_to_totals(change),
             Next::Shard(level, unit) => level.add_to_shard(change, unit),
             Next::Finish(level, slow_path) => break level.finish_adding(change, slow_path),
             Next::WithCalls(level) => break level.add_with_calls(change),
         };
     };
-    usage.run_wakeups(wakeups);
+    usage.run_wakeups(changed.wakeups());
 }
 
 /// Takes the same steps as `qc_usage_is_full`.

@@ -211,6 +211,7 @@ fn a_request_is_cancelled_while_it_succeeds() {
 fn the_limit_is_lowered_below_a_request() {
     model(1, || {
         let usage = tracker(10, None);
+        usage.allow_negative();
         usage.change(8);
         let calls = Arc::new(AtomicU64::new(0));
         let counter = calls.clone();
