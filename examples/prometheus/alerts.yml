@@ -117,11 +117,10 @@ groups:
         annotations:
           summary: 'An ID in deduplication history {{ $labels.history }} has been live for at least {{ $value | humanizeDuration }}'
 
-      # The broker releases bytes that it has not counted, so the limit no longer holds. The `for` clause allows for a
-      # scrape that races with other calls.
-      - alert: QueuecoreCountIsNegative
-        expr: queuecore_tracker_used_bytes < 0
-        for: 5m
+      # The broker has released bytes that it had not counted. That is a bug, which lets the usage exceed the limit during
+      # each backlog, so the alert keeps firing until the broker restarts.
+      - alert: QueuecoreBytesReleasedTwice
+        expr: queuecore_tracker_excess_releases_total > 0
         labels:
           severity: warning
         annotations:

@@ -179,6 +179,8 @@ inline void write_trackers(std::ostream& out, const std::map<std::string, qc_usa
                   "Finished waits, including timeouts. Use this to measure backpressure.");
     metrics.write("counter", "refusals_total", &qc_usage_stats::refusals,
                   "Refused attempts. Omits asynchronous admits that queue behind another.");
+    metrics.write("counter", "excess_releases_total", &qc_usage_stats::excess_releases,
+                  "Times that a count has stopped at 0 because too much was released.");
 }
 
 inline void write_deduplicators(std::ostream& out, const std::map<std::string, qc_dedup_stats>& deduplicators) {

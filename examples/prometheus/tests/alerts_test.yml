@@ -150,25 +150,25 @@ tests:
             exp_annotations: {summary: 'Deduplication history orders is dropping IDs before they expire, so duplicates may be accepted'}
       - {alertname: QueuecoreIdsForgottenEarly, eval_time: 15m, exp_alerts: []}
 
-  - name: an ID stays live and a count turns negative until a restart, and one scrape races with a release
+  - name: an ID stays live and bytes have been released twice, until a restart
     interval: 1m
     input_series:
       - {series: 'queuecore_history_oldest_live_seconds{history="orders"}', values: 0+60x10 0x5}
-      - {series: 'queuecore_tracker_used_bytes{tracker="budget"}', values: 0-1000x10 0x5}
-      - {series: 'queuecore_tracker_used_bytes{tracker="racing"}', values: 0x6 -1000 0x8}
+      - {series: 'queuecore_tracker_excess_releases_total{tracker="budget"}', values: 1x10 0x5}
+      - {series: 'queuecore_tracker_excess_releases_total{tracker="correct"}', values: 0x16}
     alert_rule_test:
       - alertname: QueuecoreIdStaysLive
         eval_time: 6m
         exp_alerts:
           - exp_labels: {history: orders, severity: warning}
             exp_annotations: {summary: An ID in deduplication history orders has been live for at least 6m 0s}
-      - alertname: QueuecoreCountIsNegative
+      - alertname: QueuecoreBytesReleasedTwice
         eval_time: 7m
         exp_alerts:
           - exp_labels: {tracker: budget, severity: warning}
             exp_annotations: {summary: Tracker budget has released more bytes than it has counted}
       - {alertname: QueuecoreIdStaysLive, eval_time: 11m, exp_alerts: []}
-      - {alertname: QueuecoreCountIsNegative, eval_time: 11m, exp_alerts: []}
+      - {alertname: QueuecoreBytesReleasedTwice, eval_time: 11m, exp_alerts: []}
 
   - name: one broker is down, and another restarts
     interval: 1m

@@ -335,7 +335,15 @@ TEST_CASE("ids_and_counts") {
         broker.deduplicate();
         broker.at_onset([&broker] { broker.insert_id("leaked"); });
     });
-    simulate("bytes_released_twice", [](Watched& broker) { broker.every(second, [&broker] { broker.write_budget.decrease(1'000); }); });
+    simulate("bytes_released_twice",
+             [](Watched& broker) { broker.every(second, [&broker] { qc_usage_decrease(broker.write_budget.c_ptr(), 1'000); }); });
+    simulate("bytes_released_twice_between_bursts", [](Watched& broker) {
+        broker.every(4 * minute, [&broker] {
+            broker.write_budget.increase(MiB);
+            qc_usage_decrease(broker.write_budget.c_ptr(), 1'000);
+            broker.world.schedule.after(3 * minute, [&broker] { qc_usage_decrease(broker.write_budget.c_ptr(), MiB); });
+        });
+    });
 }
 
 TEST_CASE("write_budgets") {

@@ -109,7 +109,8 @@ INCIDENTS: dict[str, list[str]] = {
     "dedup_lacks_memory": ["IdsForgottenEarly"],
     "long_write_outage": ["IdStaysLive"],
     "one_id_leaks": ["IdStaysLive"],
-    "bytes_released_twice": ["CountIsNegative"],
+    "bytes_released_twice": ["BytesReleasedTwice"],
+    "bytes_released_twice_between_bursts": ["BytesReleasedTwice"],
 }
 # In these incidents, ConsumerStalled must have resolved by minute 12. In all others, it must fire without a gap from then on.
 RESOLVED = {"hung_consumer_recovers", "hung_consumer_is_disconnected", "rejecting_consumer_leaves"}
