@@ -153,6 +153,28 @@ class UsageTrackerTest {
     }
 
     @Test
+    void anOverflowedLimitDoesNotTurnBackpressureOff() {
+        UsageTracker tracker = new UsageTracker(1000);
+        for (long limit : new long[] {2 << 30, -2, Long.MIN_VALUE}) {
+            String message = assertThrows(IllegalArgumentException.class, () -> new UsageTracker(limit)).getMessage();
+            assertTrue(message.contains("2L << 30"), message);
+            assertThrows(IllegalArgumentException.class, () -> tracker.setLimit(limit));
+        }
+        assertEquals(1000, tracker.limit());
+    }
+
+    @Test
+    void aRejectedLimitLeavesNoTrackerBehind() {
+        UsageTracker parent = new UsageTracker(0);
+        long before = UsageTracker.count();
+        for (int attempt = 0; attempt < 1000; attempt++) {
+            assertThrows(IllegalArgumentException.class, () -> new UsageTracker(-2, parent));
+        }
+        long after = UsageTracker.count();
+        assertTrue(after <= before, before + " trackers have become " + after);
+    }
+
+    @Test
     void withoutALimitItIsNeverFull() {
         for (long limit : new long[] {0, -1, Long.MAX_VALUE}) {
             UsageTracker tracker = new UsageTracker(limit);

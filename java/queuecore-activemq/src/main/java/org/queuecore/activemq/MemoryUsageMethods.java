@@ -81,7 +81,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             listenerMark = NO_LISTENER;
             unwatchedMark = NO_LISTENER;
             trackedLimit = limiterLimit();
-            tracker = new UsageTracker(trackedLimit);
+            // ActiveMQ accepts any negative limit and is then never full, whereas the tracker rejects those below -1.
+            tracker = new UsageTracker(Math.max(trackedLimit, 0));
         }
     }
 
@@ -233,7 +234,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             return super.caclPercentUsage();
         }
         long limit = limiterLimit();
-        tracker.setLimit(limit);
+        tracker.setLimit(Math.max(limit, 0)); // as in createTracker
         trackedLimit = limit;
         step = getPercentUsageMinDelta();
         publishPercent();

@@ -54,6 +54,14 @@ class MemoryUsageIT {
         executor.shutdown();
     }
 
+    @Test
+    void aNegativeLimitThatActiveMqAcceptsDoesNotBreakTheBroker() {
+        parent.setLimit(2 << 30);
+        child.increaseUsage(5000);
+        assertEquals(2 << 30, parent.getLimit());
+        assertFalse(child.isFull());
+    }
+
     private interface Wait {
         void run() throws InterruptedException;
     }
