@@ -108,12 +108,26 @@ final class Lifetime {
         }
     }
 
-    /** Marks the tracker closed and fails its waiting requests. Returns whether this call also detached it. */
+    /**
+     * Permits waits again, unless the tracker is closed. The monitor keeps another thread from closing the tracker
+     * between the check and the call, which would undo the stop in {@link #closeThisLevel}.
+     */
+    synchronized void start() {
+        if (!isClosed) {
+            Native.start(address);
+        }
+    }
+
+    /**
+     * Marks the tracker closed, and fails all present and future waits in its subtree. Returns whether this call also
+     * detached the tracker.
+     */
     private synchronized boolean closeThisLevel() {
         if (isClosed) {
             return false;
         }
         isClosed = true;
+        Native.stop(address);
         Native.close(address);
         return removeUser();
     }

@@ -32,9 +32,8 @@ final class Notice extends Request implements Runnable {
 
     /**
      * Returns whether the future should now be completed or cancelled. The dispatcher thread polls this method, which
-     * checks the tracker as well as {@code hasEnded}, because the native callback can be missed in two cases: the
-     * thread that released the memory overflowed its stack before it could call the library, or another thread closed
-     * the tracker just before the request was registered.
+     * checks the tracker as well as {@code hasEnded}, because the thread that released the memory or closed the
+     * tracker may have overflowed its stack before it could call the library.
      */
     boolean isDue() {
         return hasEnded || tracker.isClosed() || tracker.isBelow(percent);

@@ -45,7 +45,7 @@ final class Waiter extends Request {
             return ticket == GRANTED;
         }
         try {
-            sleep(owner, tracker, deadline);
+            sleep(tracker, deadline);
         } catch (Throwable e) {
             if (finish(tracker, ticket)) {
                 owner.decrease(bytes);
@@ -60,12 +60,10 @@ final class Waiter extends Request {
         return isReserved;
     }
 
-    private void sleep(UsageTracker owner, long tracker, long deadline) {
+    private void sleep(long tracker, long deadline) {
         for (long tick = FIRST_TICK; !hasEnded && !thread.isInterrupted(); tick = Math.min(tick + tick / 4, LONGEST_TICK)) {
             long left = deadline - System.nanoTime();
-            // `close` fails only the requests that are already queued. Check the tracker's volatile `isClosed` flag
-            // too, in case another thread closed the tracker just before this request was queued.
-            if (left <= 0 || owner.isClosed()) {
+            if (left <= 0) {
                 return;
             }
             LockSupport.parkNanos(this, Math.min(tick, left));

@@ -202,16 +202,37 @@ class StopTest {
     }
 
     @Test
-    void aClosedRootStillStopsAndStartsItsDescendants() throws Exception {
+    void closingTheRootLeavesNoProducerBlockedAtItsDescendants() throws Exception {
+        Future<Boolean> admitted = blocked(() -> queue.admit(10, 1, DAYS));
+        Future<Boolean> reserved = blocked(() -> tenant.reserve(10, 1, DAYS));
+        Future<Void> below = queue.whenBelow(50);
         broker.close();
-        Future<Boolean> stopped = blocked(() -> queue.reserve(10, 1, DAYS));
-        broker.stop();
-        assertFalse(stopped.get());
-        broker.start();
-        assertRefusesWaits(broker);
-        Future<Boolean> served = blocked(() -> queue.reserve(10, 1, DAYS));
+        assertEquals(0, broker.stats().waiting);
+        assertFalse(admitted.get());
+        assertFalse(reserved.get());
+        assertThrows(CancellationException.class, below::get);
+        assertRefusesWaits(queue);
+    }
+
+    @Test
+    void noProducerResumesBelowAClosedRoot() {
         queue.decrease(100);
-        assertTrue(served.get());
+        broker.close();
+        assertTrue(queue.whenBelow(50).isCancelled());
+    }
+
+    @Test
+    void startDoesNotLetProducersBlockBelowAClosedTracker() throws Exception {
+        for (int round = 0; round < 1000; round++) {
+            UsageTracker parent = new UsageTracker(0, broker);
+            try (UsageTracker child = new UsageTracker(1, parent)) {
+                child.increase(1);
+                race(round, parent::close, parent::start);
+                assertRefusesWaits(child);
+                parent.start();
+                assertRefusesWaits(child);
+            }
+        }
     }
 
     @Test
