@@ -9,36 +9,41 @@ package org.queuecore;
  * bytes from its ancestors, while the garbage collector decides when to free the memory, as for a direct
  * {@code ByteBuffer}.
  *
+ * <p>The collector watches the {@link Counter}, not the {@link UsageTracker}. An open tracker refers to its counter
+ * strongly, and so do the counters of its children. {@code close} drops the tracker's reference. A closed tracker that
+ * old messages or a static field still refer to therefore keeps no native memory. Nor does it keep its cleaning action
+ * registered, through which the {@code Cleaner}'s thread would keep the class loader alive. While a closed tracker has
+ * open children, it reaches its counter through a weak reference. {@link Counter#addBallast} makes the collector run
+ * before much native memory has accumulated.
+ *
  * <h2>Why Java never touches a freed tracker</h2>
  *
  * <ol>
  * <li><b>Only the {@code Cleaner} drops Java's reference to a constructed tracker.</b> The native tracker is
- *     reference-counted, and its {@link UsageTracker} owns one reference. The cleaning action drops that reference with
- *     {@link Native#free} as its last step. The action runs once, and only when the {@code UsageTracker} is phantom
- *     reachable, so that not even a finalizer can still use it. The other callers of {@code Native.free} free trackers
- *     that no other Java code has seen: the scratch trackers of {@link Counter} and {@link Preload}, and a tracker
- *     whose constructor fails. A constructor that finds the parent closed frees its tracker by running the action
- *     early.
- * <li><b>Every access outside the cleaning action keeps the {@code UsageTracker} reachable.</b> Running one of the
- *     tracker's methods is not enough, because the JVM may collect {@code this} as soon as the method has loaded the
- *     address. Each access is therefore followed by {@code Reference.reachabilityFence(this)}, or by a fence on the
- *     parent when the constructor creates a child. There are two exceptions. {@code setLimit} and
- *     {@code setPercentStep} are {@code synchronized}, and an object stays reachable while its monitor is held.
- *     {@code whenBelow} calls {@link Native#notifyBelow} with a {@link Notice}, which refers to the tracker and, as a
- *     JNI argument, is reachable throughout the call.
+ *     reference-counted, and its {@code Counter} owns one reference. The cleaning action drops that reference with
+ *     {@link Native#free} as its last step. The action runs once, and only when the {@code Counter} is phantom
+ *     reachable. By then, the weak reference has been cleared, and not even a finalizer can obtain the counter. The
+ *     other callers of {@code Native.free} free trackers that no other Java code has seen: the scratch trackers of
+ *     {@code Counter} and {@link Preload}, and a tracker whose constructor fails. A constructor that finds the parent
+ *     closed frees its tracker by running the action early.
+ * <li><b>Every access outside the cleaning action keeps the {@code Counter} reachable.</b> A {@code UsageTracker}
+ *     does not store the address. Each of its methods first loads the counter into a local variable, with
+ *     {@code liveCounter}, and answers from Java's own fields if there is none. The variable alone is not enough,
+ *     because the JVM may collect the counter as soon as the method has loaded the address. Each access is therefore
+ *     followed by {@code Reference.reachabilityFence(counter)}. A fence on the {@code UsageTracker} would not do,
+ *     because another thread may close it at any time.
  * <li><b>Helpers use the address only during such an access.</b> {@code Counter}, {@link Waiter}, {@link UsageStats}
  *     and this class use the address only when a {@code UsageTracker} method or the cleaning action calls them. Code
- *     that runs later holds the {@code UsageTracker} itself: a {@code Notice} calls the tracker's methods, and the
- *     callback that cancels a {@code whenBelow} request ends with a fence of its own.
+ *     that runs later, such as a {@link Notice}, holds the {@code UsageTracker} and calls its methods.
  * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
  *     parent. Walking up the tree is thus safe in a cleaning action, even if the parent's action has run first. A
  *     thread that grants a child's request from a parent holds a native reference of its own
  *     ({@code src/usage/waiting/pin.rs}). The shards are allocated at most once, and are freed only with their tracker.
  * </ol>
  *
- * <p>A new method that uses the address, the {@code Counter} or this class must end with a fence too. This class must
- * never refer to the {@code UsageTracker}: the cleaning action holds the {@code Lifetime}, so such a reference would
- * keep the tracker reachable forever.
+ * <p>A new method that uses the address, directly or through this class, must follow the second rule too. This class
+ * must never refer to the {@code Counter} or the {@code UsageTracker}: the cleaning action holds the {@code Lifetime},
+ * so such a reference would keep the counter reachable forever.
  *
  * <h2>Why a closed tracker leaves no bytes in its ancestors</h2>
  *
@@ -60,6 +65,8 @@ package org.queuecore;
  * </ol>
  */
 final class Lifetime {
+    private static final long[] NO_STATS = new long[Slots.Stats.LENGTH];
+
     private final long address;
     private final Lifetime parent;
     /** Set by the parent's {@link #addChild}. It stays false for a root, and for a child whose constructor failed. */
@@ -70,6 +77,8 @@ final class Lifetime {
      * The number of children that are not yet detached, plus 1 until this tracker is closed. Guarded by {@code this}.
      */
     private int users = 1;
+    /** The statistics that outlive the native tracker, in the order of {@link Slots.Stats}. Guarded by {@code this}. */
+    private long[] finalStats = NO_STATS;
 
     Lifetime(long address, Lifetime parent) {
         this.address = address;
@@ -141,7 +150,27 @@ final class Lifetime {
             isDetached = true;
             Native.clearClosed(address);
         }
+        // Do not wait until the tracker is detached. If its last child is collected instead of closed, the tracker
+        // loses its counter a moment before that child's cleaning action detaches it.
+        if (isClosed) {
+            saveStats();
+        }
         return isDetached;
+    }
+
+    private void saveStats() {
+        try {
+            long[] numbers = new long[Slots.Stats.LENGTH];
+            Native.stats(address, numbers);
+            finalStats = numbers;
+        } catch (VirtualMachineError e) {
+            // Lose the statistics rather than fail, because the caller still has to detach the ancestors.
+        }
+    }
+
+    /** Returns the statistics of a closed tracker, without using the native one. The caller must not change them. */
+    synchronized long[] finalStats() {
+        return finalStats;
     }
 
     /**

@@ -9,9 +9,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class Notice extends Request implements Runnable {
     final CompletableFuture<Void> future = new CompletableFuture<>();
-    /**
-     * A strong reference, which keeps the {@code Cleaner} from freeing the native tracker while the request is pending.
-     */
+    /** A strong reference, which keeps the {@code Cleaner} from closing the tracker while the request is pending. */
     private final UsageTracker tracker;
     private final int percent;
     /**

@@ -71,7 +71,7 @@ public final class UsageStats {
     }
 
     /**
-     * Takes a snapshot of the native tracker at this address. The caller must keep its {@code UsageTracker} reachable.
+     * Takes a snapshot of the native tracker at this address. The caller must keep its {@link Counter} reachable.
      */
     static UsageStats read(long tracker) {
         long[] numbers = new long[Slots.Stats.LENGTH];
@@ -79,6 +79,12 @@ public final class UsageStats {
         return new UsageStats(numbers[Slots.Stats.USAGE], numbers[Slots.Stats.LIMIT], numbers[Slots.Stats.WAITING],
                 numbers[Slots.Stats.WAITS], numbers[Slots.Stats.WAITED_MICROSECONDS], numbers[Slots.Stats.OLDEST_BYTES],
                 numbers[Slots.Stats.OLDEST_AGE_MICROSECONDS], numbers[Slots.Stats.HELD_BYTES], numbers[Slots.Stats.REFUSALS]);
+    }
+
+    /** Returns the snapshot of a tracker that has stopped counting, with the cumulative values from {@code numbers}. */
+    static UsageStats ofClosed(long limit, long[] numbers) {
+        return new UsageStats(0, limit, 0, numbers[Slots.Stats.WAITS], numbers[Slots.Stats.WAITED_MICROSECONDS], 0, 0, 0,
+                numbers[Slots.Stats.REFUSALS]);
     }
 
     /**

@@ -29,9 +29,7 @@
  *     that update, or delay its effect on reservations and waiting threads. Later updates are exact.
  * </ul>
  *
- * <p><b>Application servers.</b> Put the jar among the server's shared libraries, such as Tomcat's {@code lib}, with the
- * Maven scope {@code provided}. If the application bundles it, a tracker in a static field leaks the class loader on every
- * redeployment, even after {@code close}. Close your trackers when the application stops, because pending futures retain
- * their callbacks.
+ * <p><b>Application servers.</b> Close all of your trackers when the application stops. An open tracker keeps the
+ * callbacks of its pending requests alive, and one in a static field keeps a bundled jar's class loader alive.
  */
 package org.queuecore;
