@@ -1,6 +1,6 @@
 package org.queuecore;
 
-import java.util.ArrayDeque;
+import java.util.LinkedList;
 import java.util.Queue;
 import java.util.concurrent.TimeUnit;
 
@@ -19,7 +19,8 @@ final class CallbackPool {
 
     private final String threadName;
     private final int maxThreads;
-    private final Queue<Runnable> tasks = new ArrayDeque<>();
+    /** Not an {@code ArrayDeque}, which loses all of its elements if it runs out of heap while it grows. */
+    private final Queue<Runnable> tasks = new LinkedList<>();
     private int threads;
     /**
      * The number of threads that are not running a task, including those still starting. An idle thread checks the

@@ -3,20 +3,17 @@ package org.queuecore;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A low-watermark notification: the request behind one {@link UsageTracker#whenBelow} future. {@link Notices} passes
- * the notice to a pool thread, which calls {@link #run} to complete or cancel the future. Running a notice twice is
- * harmless, because a future keeps its first outcome.
+ * A low-watermark notification: the request behind one {@link UsageTracker#whenBelow} future. The dispatcher of
+ * {@link Notices} passes it to a pool thread, which calls {@link #run} to complete or cancel the future. Running a
+ * notice twice is harmless, because a future keeps its first outcome.
  */
-final class Notice extends Request implements Runnable {
+final class Notice extends AsyncRequest implements Runnable {
+    private static final CallbackPool POOL = new CallbackPool("queuecore-when-below", Notices.MOST_THREADS);
+
     final CompletableFuture<Void> future = new CompletableFuture<>();
     /** A strong reference, which keeps the {@code Cleaner} from closing the tracker while the request is pending. */
     private final UsageTracker tracker;
     private final int percent;
-    /**
-     * The next older entry in the lock-free stack {@code Notices.ENDED}. The compare-and-set that pushes this notice
-     * publishes the link to the dispatcher thread.
-     */
-    Notice next;
 
     Notice(UsageTracker tracker, int percent) {
         this.tracker = tracker;
@@ -24,8 +21,19 @@ final class Notice extends Request implements Runnable {
     }
 
     @Override
-    void wakeOwner() {
-        Notices.pushEnded(this);
+    void handOver() {
+        // Remove the notice only afterwards, so that the next sweep retries it if the pool runs out of memory.
+        if (Notices.isPending(this)) {
+            POOL.execute(this);
+            Notices.remove(this);
+        }
+    }
+
+    @Override
+    void poll() {
+        if (isDue()) {
+            handOver();
+        }
     }
 
     /**

@@ -1,104 +1,135 @@
 package org.queuecore;
 
-import java.util.ArrayDeque;
-import java.util.Deque;
+import java.util.NavigableSet;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * Completes the futures of {@link UsageTracker#whenBelow} on background threads.
+ * Carries the outcomes of {@link UsageTracker#admitAsync} and {@link UsageTracker#whenBelow} from the native library to
+ * background threads, and watches the deadlines of admissions.
  *
- * <p>Completing a {@code CompletableFuture} runs the application's callbacks, which may block. The thread that releases
- * memory cannot run them, because it learns of the notification in a callback from native code, where it must neither
- * lock nor allocate (see {@link Request}). That rules out even submitting to an executor. The thread therefore only
- * pushes the {@link Notice} onto a lock-free stack and unparks a <i>dispatcher</i> thread, which submits the notice to
- * a {@link CallbackPool}.
+ * <p>An outcome leads to the application's code, which may block. The thread that releases memory cannot run that code,
+ * because it learns of the outcome in a callback from native code, where it must neither lock nor allocate (see
+ * {@link Request}). That rules out even submitting to an executor. The thread therefore only pushes the
+ * {@link AsyncRequest} onto a lock-free stack and unparks a <i>dispatcher</i> thread, which hands the request over to a
+ * {@link CallbackPool}.
  *
  * <p>A full heap or a stack overflow can interrupt that hand-over, so the dispatcher also <i>sweeps</i> all pending
- * notices once per second. The dispatcher and the pool's threads start on demand, and exit when they have no work.
+ * requests once per second. The dispatcher and the pools' threads start on demand, and exit when they have no work.
  *
  * <h2>Invariants</h2>
  *
  * <ol>
- * <li>A notice enters {@code PENDING} before its native request is made. It stays there until the pool has accepted the
- *     notice, the future is done, or the request is refused. The sweep therefore finds any notice whose hand-over
- *     failed.
- * <li>A dispatcher is running whenever a notice is pending. {@link #add} and {@link #tryRetire} both hold the class's
- *     monitor, so the dispatcher cannot exit just as another thread adds a notice.
+ * <li>A request enters {@code PENDING} before its native request is made, and stays there at least until a pool has
+ *     accepted it, or nothing remains to be done for it. The sweep therefore finds any request whose hand-over failed.
+ * <li>A dispatcher is running whenever a request is pending. {@link #add} and {@link #tryRetire} both hold the class's
+ *     monitor, so the dispatcher cannot exit just as another thread adds a request.
  * <li>{@link #pushEnded} takes no monitor. Native code calls it, and blocking there could deadlock virtual threads, as
  *     {@link Native} explains.
+ * <li>The dispatcher runs no application code, so no callback can delay a timeout. It calls a request's methods without
+ *     the class's monitor, which {@link AdmissionLine} takes while it holds its own.
+ * <li>{@link #remove} also removes the deadline, so a long timeout keeps nothing reachable once its request has ended.
  * </ol>
  */
 final class Notices {
     static final int MOST_THREADS = 64;
     private static final long SWEEP_NANOS = TimeUnit.SECONDS.toNanos(1);
+    /** Timeouts from this length on, 146 years, never expire. Shorter ones keep differences of deadlines from overflowing. */
+    private static final long FOREVER_NANOS = Long.MAX_VALUE / 2;
 
-    private static final Set<Notice> PENDING = ConcurrentHashMap.newKeySet();
+    private static final Set<AsyncRequest> PENDING = ConcurrentHashMap.newKeySet();
+    /** The pending requests that have a deadline, with the earliest first. Guarded by the class's monitor. */
+    private static final NavigableSet<AsyncRequest> TIMERS = new TreeSet<>((one, other) ->
+            Long.signum(one.deadline != other.deadline ? one.deadline - other.deadline : one.timerNumber - other.timerNumber));
     /**
-     * The top of a lock-free stack of notices whose native requests have completed. Any thread may push. Only the
+     * The top of a lock-free stack of requests that the native library has completed. Any thread may push. Only the
      * dispatcher removes entries, and it takes the whole stack at once.
      */
-    private static final AtomicReference<Notice> ENDED = new AtomicReference<>();
-    private static final CallbackPool POOL = new CallbackPool("queuecore-when-below", MOST_THREADS);
+    private static final AtomicReference<AsyncRequest> ENDED = new AtomicReference<>();
     private static volatile Thread dispatcher;
+    private static long lastTimerNumber;
 
     static {
-        // The first compareAndSet links a VarHandle, which takes monitors inside the JDK. Trigger that now, because
-        // `pushEnded` is called from native code and must not block.
+        // The first call of each method links a VarHandle, which allocates and takes monitors inside the JDK. Trigger
+        // that now, because `pushEnded` is called from native code and must not block.
         ENDED.compareAndSet(null, null);
+        ENDED.getAndSet(null);
     }
 
     private Notices() {
     }
 
-    static synchronized void add(Notice notice) {
+    /** Registers a request. A timeout of {@code Long.MAX_VALUE} means none. If this method throws, call {@link #remove}. */
+    static synchronized void add(AsyncRequest request, long timeoutNanos) {
         if (dispatcher == null) {
             dispatcher = Daemons.start("queuecore-notices", Notices::dispatch);
         }
-        PENDING.add(notice);
+        PENDING.add(request);
+        if (timeoutNanos < FOREVER_NANOS) {
+            request.deadline = System.nanoTime() + Math.max(timeoutNanos, 0);
+            request.timerNumber = ++lastTimerNumber;
+            TIMERS.add(request);
+            // The dispatcher finds a later deadline in time, because it wakes up for each sweep.
+            if (timeoutNanos < SWEEP_NANOS && TIMERS.first() == request) {
+                LockSupport.unpark(dispatcher);
+            }
+        }
     }
 
-    static void remove(Notice notice) {
-        PENDING.remove(notice);
+    static synchronized void remove(AsyncRequest request) {
+        if (request.timerNumber != 0) {
+            TIMERS.remove(request);
+        }
+        PENDING.remove(request);
+    }
+
+    static boolean isPending(AsyncRequest request) {
+        return PENDING.contains(request);
     }
 
     /**
-     * Hands a notice to the dispatcher without locking or allocating. The push precedes the unpark, whose permit
-     * persists, so a dispatcher that is just about to park still wakes up and finds the notice.
+     * Hands a request to the dispatcher without locking or allocating. The push precedes the unpark, whose permit
+     * persists, so a dispatcher that is just about to park still wakes up and finds the request.
      */
-    static void pushEnded(Notice notice) {
+    static void pushEnded(AsyncRequest request) {
         do {
-            notice.next = ENDED.get();
-        } while (!ENDED.compareAndSet(notice.next, notice));
+            request.next = ENDED.get();
+        } while (!ENDED.compareAndSet(request.next, request));
         LockSupport.unpark(dispatcher);
     }
 
     private static void dispatch() {
-        long lastSweep = System.nanoTime();
+        long nextSweep = System.nanoTime() + SWEEP_NANOS;
         while (true) {
-            // Clear any interrupt, or parkNanos would return immediately and this loop would spin.
-            Thread.interrupted();
-            LockSupport.parkNanos(SWEEP_NANOS);
-            if (ENDED.get() == null && tryRetire()) {
-                return;
-            }
             try {
-                submitEnded();
-                if (System.nanoTime() - lastSweep >= SWEEP_NANOS) {
-                    lastSweep = System.nanoTime();
+                // Clear any interrupt, or parkNanos would return immediately and this loop would spin.
+                Thread.interrupted();
+                LockSupport.parkNanos(nextWakeUp(nextSweep) - System.nanoTime());
+                handOverEnded();
+                timeOutExpired();
+                if (System.nanoTime() - nextSweep >= 0) {
+                    nextSweep = System.nanoTime() + SWEEP_NANOS;
+                    if (ENDED.get() == null && tryRetire()) {
+                        return;
+                    }
                     sweep();
                 }
             } catch (VirtualMachineError e) {
-                // The heap is full, which the JVM may also report as an InternalError. Notices that did not reach the
+                // The heap is full, which the JVM may also report as an InternalError. Requests that did not reach a
                 // pool are still in PENDING, so the next sweep retries them.
             }
         }
     }
 
-    /** Unregisters the dispatcher if no notice is pending. Returns true if the dispatcher must now exit. */
+    private static synchronized long nextWakeUp(long nextSweep) {
+        return TIMERS.isEmpty() || nextSweep - TIMERS.first().deadline < 0 ? nextSweep : TIMERS.first().deadline;
+    }
+
+    /** Unregisters the dispatcher if no request is pending. Returns true if the dispatcher must now exit. */
     private static synchronized boolean tryRetire() {
         if (PENDING.isEmpty()) {
             dispatcher = null;
@@ -106,37 +137,45 @@ final class Notices {
         return dispatcher == null;
     }
 
-    /** Empties the {@code ENDED} stack, and submits its notices to the pool in the order in which they were pushed. */
-    private static void submitEnded() {
-        Deque<Notice> oldestFirst = new ArrayDeque<>();
-        for (Notice notice = ENDED.getAndSet(null); notice != null; notice = notice.next) {
-            oldestFirst.addFirst(notice);
+    /** Empties the {@code ENDED} stack, and hands its requests over in the order in which they were pushed. */
+    private static void handOverEnded() {
+        AsyncRequest oldest = null;
+        for (AsyncRequest request = ENDED.getAndSet(null); request != null;) {
+            AsyncRequest older = request.next;
+            request.next = oldest;
+            oldest = request;
+            request = older;
         }
-        for (Notice notice : oldestFirst) {
-            // Unlink the notice, or a callback that blocks would keep older notices and their trackers from being
-            // garbage-collected.
-            notice.next = null;
-            submit(notice);
+        while (oldest != null) {
+            AsyncRequest request = oldest;
+            oldest = request.next;
+            // Unlink the request, or a queued message would keep other requests and their trackers reachable.
+            request.next = null;
+            request.handOver();
         }
     }
 
-    /** Submits the pending notices whose wake-up was missed, for example because of a full heap or a stack overflow. */
+    private static void timeOutExpired() {
+        long now = System.nanoTime();
+        for (AsyncRequest request = takeExpired(now); request != null; request = takeExpired(now)) {
+            request.timeOut();
+        }
+    }
+
+    private static synchronized AsyncRequest takeExpired(long now) {
+        if (TIMERS.isEmpty() || now - TIMERS.first().deadline < 0) {
+            return null;
+        }
+        // Unlike pollFirst, these calls allocate nothing.
+        AsyncRequest request = TIMERS.first();
+        TIMERS.remove(request);
+        return request;
+    }
+
+    /** Finds the pending requests whose wake-up was missed, for example because of a full heap or a stack overflow. */
     private static void sweep() {
-        for (Notice notice : PENDING) {
-            if (notice.isDue()) {
-                submit(notice);
-            }
-        }
-    }
-
-    /**
-     * Passes a notice to the pool if it is still pending. The notice leaves {@code PENDING} only afterwards, so that
-     * the next sweep retries it if the pool runs out of memory. Only the dispatcher thread calls this method.
-     */
-    private static void submit(Notice notice) {
-        if (PENDING.contains(notice)) {
-            POOL.execute(notice);
-            PENDING.remove(notice);
+        for (AsyncRequest request : PENDING) {
+            request.poll();
         }
     }
 }

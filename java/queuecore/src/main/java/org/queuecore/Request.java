@@ -1,9 +1,9 @@
 package org.queuecore;
 
 /**
- * The Java side of a request that is queued in a native tracker: a {@link Waiter} for a blocked thread, or a
- * {@link Notice} for a future. The request's <i>owner</i> is the thread that acts on its outcome, namely the blocked
- * thread or the dispatcher of {@link Notices}.
+ * The Java side of a request that is queued in a native tracker: a {@link Waiter} for a blocked thread, or an
+ * {@link AsyncRequest} for a callback or a future. The request's <i>owner</i> is the thread that acts on its outcome,
+ * namely the blocked thread or the dispatcher of {@link Notices}.
  *
  * <p>The native library reports the outcome by calling {@link #end}, usually on the thread that released memory. That
  * thread may be out of heap or stack. If the call throws, the library sets {@code isReserved} and {@code hasEnded}

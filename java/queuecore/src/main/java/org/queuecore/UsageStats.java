@@ -7,7 +7,7 @@ import javax.management.ConstructorParameters;
 
 /**
  * A snapshot of a tracker's usage and of the requests that wait for space, as returned by {@link UsageTracker#stats}. A
- * request is a call of {@code reserve} or {@code admit}; {@code whenBelow} futures are not included.
+ * request is a call of {@code reserve}, {@code admit} or {@code admitAsync}; {@code whenBelow} futures are not included.
  *
  * <p>Instances are immutable, so any thread may use them. The values are not sampled in one atomic step, and can
  * disagree slightly if other threads were using the tracker. Each value is both a field and a getter, so that an MXBean
@@ -106,8 +106,7 @@ public final class UsageStats {
     }
 
     /**
-     * Returns how many calls of {@code reserve} or {@code admit} were waiting for space in the tracker or its
-     * descendants when the snapshot was taken.
+     * Returns how many requests were waiting for space in the tracker or its descendants when the snapshot was taken.
      *
      * @return the number of waiting requests
      */

@@ -36,9 +36,6 @@ final class Waiter extends Request {
      */
     boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
         long deadline = System.nanoTime() + nanoseconds;
-        // Cancel a ticket that no request has, just to make the JVM link the native method. Linking needs memory, so it
-        // could otherwise fail when the real request has to be cancelled, and leave that request queued.
-        Native.cancel(tracker, GRANTED);
         Native.tick(tracker);
         long ticket = checked(admits ? Native.admitAsync(tracker, bytes, this) : Native.reserveAsync(tracker, bytes, this));
         if (ticket == GRANTED || ticket == REFUSED) {

@@ -2,8 +2,8 @@
  * Memory limits and backpressure for message brokers.
  *
  * <p>Start with {@link org.queuecore.UsageTracker}, the memory tracker, which counts the bytes in use against a limit
- * and lets producers wait for space. {@link org.queuecore.UsageStats} is a snapshot of a tracker for monitoring. All
- * public classes are thread-safe.
+ * and lets producers wait for space, either by blocking or with an {@link org.queuecore.Admission} on an event loop.
+ * {@link org.queuecore.UsageStats} is a snapshot of a tracker for monitoring. All public classes are thread-safe.
  *
  * <p>Trackers keep their state in native memory. Creating the first one loads a native library, and throws an
  * {@link java.lang.UnsatisfiedLinkError} if that fails. {@link org.queuecore.NativeLibrary} lists the supported
@@ -15,7 +15,7 @@
  * jar's {@code native} directory, and pass {@code -Dqueuecore.library=FILE}; only one class loader per JVM can then load it.
  *
  * <p><b>Direct memory access.</b> To avoid a JNI call per message, {@code increase} and {@code decrease} update the
- * tracker's native memory directly; {@code admit}, {@code reserve} and their {@code try} forms do use JNI. The jar uses
+ * tracker's native memory directly; {@code admit}, {@code reserve} and their variants do use JNI. The jar uses
  * {@code sun.misc.Unsafe} before Java 22 and {@code java.lang.foreign} from then on, with no fallback.
  *
  * <ul>

@@ -1,5 +1,7 @@
 package org.queuecore;
 
+import static java.util.concurrent.TimeUnit.DAYS;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static org.queuecore.SeparateJvm.expect;
 
 import java.lang.ref.Reference;
@@ -21,8 +23,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledForJreRange;
 
 /**
- * Tests the threads that run {@code whenBelow} callbacks. These threads are shared process-wide, so each test starts
- * its own JVM.
+ * Tests the threads that serve {@code whenBelow} and {@code admitAsync}. These threads are shared process-wide, so each
+ * test starts its own JVM.
  */
 class CallbackThreadsTest {
     /** Helpers shared by the test programs below, each of which runs in a separate JVM. */
@@ -154,6 +156,9 @@ class CallbackThreadsTest {
             tracker.decrease(100);
             running.await();
             expect((long) Notices.MOST_THREADS, libraryThreads("queuecore-when-below"));
+            CompletableFuture<Admission> timedOut = new CompletableFuture<>();
+            Callbacks.fullTracker().admitAsync(1, 1, MILLISECONDS, Runnable::run, timedOut::complete);
+            expect(Admission.Outcome.TIMED_OUT, timedOut.join().outcome());
             mayReturn.complete(null);
             CompletableFuture.allOf(callbacks).join();
         }
@@ -164,6 +169,16 @@ class CallbackThreadsTest {
                 Thread.sleep(10);
             }
             blockAllThreads();
+        }
+    }
+
+    static final class ImmediateGrants {
+        public static void main(String[] arguments) {
+            UsageTracker tracker = new UsageTracker(100);
+            for (int message = 0; message < 1000; message++) {
+                expect(true, tracker.admitAsync(100, 1, DAYS, Runnable::run, Admission::close).isGranted());
+            }
+            expect(0L, BurstAndRest.libraryThreads("queuecore-"));
         }
     }
 
@@ -193,6 +208,11 @@ class CallbackThreadsTest {
     @Test
     void aCallbackDoesNotSeeWhatAnEarlierOneDidToItsThread() throws Exception {
         SeparateJvm.run(EarlierCallback.class);
+    }
+
+    @Test
+    void immediateGrantsStartNoThread() throws Exception {
+        SeparateJvm.run(ImmediateGrants.class);
     }
 
     @Test

@@ -24,6 +24,7 @@ class ClosedMemoryTest {
         public void run() {
             QUEUE.increase(100);
             QUEUE.whenBelow(50);
+            QUEUE.admitAsync(1, 1, DAYS, Runnable::run, Admission::close);
             BROKER.close();
             QUEUE.close();
         }

@@ -34,8 +34,10 @@ class NativeFrameTest {
             for (int round = 0; round < 20_000; round++) {
                 own.increase(100);
                 CompletableFuture<Void> below = own.whenBelow(50);
+                Admission admission = own.admitAsync(1, 1, DAYS, Runnable::run, Admission::close);
                 Thread.yield();
                 own.decrease(100);
+                admission.close();
                 below.cancel(false);
                 if (round % 100 == 0) {
                     try (UsageTracker child = new UsageTracker(0, shared)) {
@@ -124,13 +126,18 @@ class NativeFrameTest {
         while (tracker.stats().waiting == 0) {
             Thread.yield();
         }
+        CompletableFuture<Admission> admitted = new CompletableFuture<>();
+        tracker.admitAsync(10, 1, DAYS, Runnable::run, admitted::complete);
         FutureTask<Boolean> decrease = new FutureTask<>(() -> tracker.decrease(100));
-        callHolding(monitorsOf(Request.class, Waiter.class, Notice.class, Notices.class), () -> {
+        List<Object> monitors = monitorsOf(Request.class, Waiter.class, Notice.class, Notices.class, AdmissionLine.class);
+        monitors.add(tracker.admissions);
+        callHolding(monitors, () -> {
             Threads.FACTORY.newThread(decrease).start();
             return decrease.get(2, MINUTES);
         });
         below.get(2, MINUTES);
         assertTrue(reserved.get(2, MINUTES));
+        assertTrue(admitted.get(2, MINUTES).isGranted());
     }
 
     @Test

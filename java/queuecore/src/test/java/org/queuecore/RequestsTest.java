@@ -79,6 +79,15 @@ class RequestsTest {
     }
 
     @Test
+    void aDecreaseNearAStackOverflowStillGrantsAnAdmission() throws Exception {
+        queue.increase(1000);
+        CompletableFuture<Admission> admitted = new CompletableFuture<>();
+        queue.admitAsync(10, 1, DAYS, Runnable::run, admitted::complete);
+        decreaseAtTheEndOfTheStack();
+        assertTrue(admitted.get().isGranted());
+    }
+
+    @Test
     void aHoldLastsForTheStallTimeout() throws Exception {
         assertThrows(IllegalArgumentException.class, () -> queue.setStallTimeout(Duration.ofSeconds(-1)));
         queue.setStallTimeout(Duration.ofSeconds(Long.MAX_VALUE));
