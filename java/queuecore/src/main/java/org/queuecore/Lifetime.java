@@ -1,42 +1,50 @@
 package org.queuecore;
 
+import java.lang.ref.Cleaner;
+import java.util.concurrent.atomic.AtomicLong;
+
 /**
  * Lets one thread close a tracker while others are still counting in it.
  *
- * <p>Counting threads use a raw native address, without a lock or a reference count, because either would bring back
- * the contention that the tracker exists to avoid. A closing thread thus cannot know whether the address is in use.
- * Closing is therefore separate from freeing: {@code close} fails the waiting requests and subtracts the tracker's
- * bytes from its ancestors, while the garbage collector decides when to free the memory, as for a direct
- * {@code ByteBuffer}.
+ * <p>Counting threads use a raw native address, so closing is separate from freeing. {@code close} fails the waiting
+ * requests and subtracts the tracker's bytes from its ancestors, and the memory is freed once no call can be using it.
+ * There are two ways to know that:
+ *
+ * <ul>
+ * <li>At first, every call registers by taking a <i>hold</i>, and whoever releases the last hold of a closed tracker
+ *     frees it. That covers temporary queues, which a broker can create much faster than the collector would run.
+ * <li>Holds would bring back the contention that the tracker exists to avoid. So after a thousand calls, the tracker
+ *     becomes <i>busy</i>: calls no longer register, and the garbage collector decides when to free the memory, as for
+ *     a direct {@code ByteBuffer}. {@link Counter#addBallast} makes it run before much native memory has accumulated.
+ *     The collector also frees a tracker that was never closed, or whose hold an error has left behind.
+ * </ul>
  *
  * <p>The collector watches the {@link Counter}, not the {@link UsageTracker}. An open tracker refers to its counter
- * strongly, and so do the counters of its children. {@code close} drops the tracker's reference. A closed tracker that
+ * strongly, and so do the counters of its children. {@code close} drops the tracker's references. A closed tracker that
  * old messages or a static field still refer to therefore keeps no native memory. Nor does it keep its cleaning action
  * registered, through which the {@code Cleaner}'s thread would keep the class loader alive. While a closed tracker has
- * open children, it reaches its counter through a weak reference. {@link Counter#addBallast} makes the collector run
- * before much native memory has accumulated.
+ * open children, it reaches its counter through a weak reference.
  *
  * <h2>Why Java never touches a freed tracker</h2>
  *
  * <ol>
- * <li><b>Only the {@code Cleaner} drops Java's reference to a constructed tracker.</b> The native tracker is
- *     reference-counted, and its {@code Counter} owns one reference. The cleaning action drops that reference with
- *     {@link Native#free} as its last step. The action runs once, and only when the {@code Counter} is phantom
+ * <li><b>Only the cleaning action drops Java's reference to a constructed tracker.</b> The native tracker is
+ *     reference-counted, and its {@code Counter} owns one reference, which the action drops with {@link Native#free} as
+ *     its last step. The action runs once: when the last hold is released, or when the {@code Counter} is phantom
  *     reachable. By then, the weak reference has been cleared, and not even a finalizer can obtain the counter. The
  *     other callers of {@code Native.free} free trackers that no other Java code has seen: the scratch trackers of
  *     {@code Counter} and {@link Preload}, and a tracker whose constructor fails. A constructor that finds the parent
  *     closed frees its tracker by running the action early.
- * <li><b>Every access outside the cleaning action keeps the {@code Counter} reachable.</b> A {@code UsageTracker}
- *     does not store the address. Each of its methods first loads the counter into a local variable, with
- *     {@code liveCounter}, and answers from Java's own fields if there is none. The variable alone is not enough,
- *     because the JVM may collect the counter as soon as the method has loaded the address. Each access is therefore
- *     followed by {@code Reference.reachabilityFence(counter)}. A fence on the {@code UsageTracker} would not do,
- *     because another thread may close it at any time.
+ * <li><b>Every access outside the cleaning action lies between {@code UsageTracker.enter} and {@link Counter#exit}.</b>
+ *     {@code enter} takes a hold, which fails once the last one is gone. In a busy tracker, it relies instead on holds
+ *     that are never released. {@code exit} keeps the {@code Counter} reachable until then, because the JVM could
+ *     otherwise collect it as soon as the method has loaded the address. A {@code UsageTracker} does not store the
+ *     address, and answers from Java's own fields if {@code enter} returns null.
  * <li><b>Helpers use the address only during such an access.</b> {@code Counter}, {@link Waiter}, {@link UsageStats}
  *     and this class use the address only when a {@code UsageTracker} method or the cleaning action calls them. Code
  *     that runs later, such as a {@link Notice}, holds the {@code UsageTracker} and calls its methods.
  * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
- *     parent. Walking up the tree is thus safe in a cleaning action, even if the parent's action has run first. A
+ *     parent. Walking up the tree is thus safe even if the parent's cleaning action has already run. A
  *     thread that grants a child's request from a parent holds a native reference of its own
  *     ({@code src/usage/waiting/pin.rs}). The shards are allocated at most once, and are freed only with their tracker.
  * </ol>
@@ -67,6 +75,13 @@ package org.queuecore;
 final class Lifetime {
     private static final long[] NO_STATS = new long[Slots.Stats.LENGTH];
 
+    /** So many holds that no number of calls can release them. */
+    private static final long UNTIL_COLLECTED = 1L << 62;
+
+    /** Runs the cleaning action early. The tracker's constructor sets it before the first hold can be released. */
+    volatile Cleaner.Cleanable cleanable;
+    /** The registered calls in progress, plus 1 until the tracker is detached. It never rises again from 0. */
+    private final AtomicLong holds = new AtomicLong(1);
     private final long address;
     private final Lifetime parent;
     /** Set by the parent's {@link #addChild}. It stays false for a root, and for a child whose constructor failed. */
@@ -93,6 +108,27 @@ final class Lifetime {
         return isDetached;
     }
 
+    /** Keeps the native tracker from being freed until {@link #releaseHold}, or returns false if that is too late. */
+    boolean tryHold() {
+        for (long count = holds.get(); count > 0; count = holds.get()) {
+            if (holds.compareAndSet(count, count + 1)) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    void releaseHold() {
+        if (holds.decrementAndGet() == 0) {
+            cleanable.clean();
+        }
+    }
+
+    /** Leaves the freeing to the garbage collector. The caller has a hold, and calls this method at most once. */
+    void holdUntilCollected() {
+        holds.addAndGet(UNTIL_COLLECTED);
+    }
+
     /**
      * Registers a new child, or returns false if this tracker is closed. The monitor keeps another thread from closing
      * and detaching the tracker between the check and the increment.
@@ -111,9 +147,12 @@ final class Lifetime {
      * keep the native tracker from being freed, which protects the ancestors as well.
      */
     void close() {
-        Lifetime level = closeThisLevel() && wasAttached ? parent : null;
-        while (level != null && level.removeUser()) {
-            level = level.parent;
+        if (!closeThisLevel()) {
+            return;
+        }
+        releaseHold();
+        for (Lifetime level = wasAttached ? parent : null; level != null && level.removeUser(); level = level.parent) {
+            level.releaseHold();
         }
     }
 

@@ -71,7 +71,7 @@ public final class UsageStats {
     }
 
     /**
-     * Takes a snapshot of the native tracker at this address. The caller must keep its {@link Counter} reachable.
+     * Takes a snapshot of the native tracker at this address. The caller must keep it valid (see {@link Lifetime}).
      */
     static UsageStats read(long tracker) {
         long[] numbers = new long[Slots.Stats.LENGTH];

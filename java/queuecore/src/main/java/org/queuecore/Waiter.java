@@ -32,7 +32,7 @@ final class Waiter extends Request {
     /**
      * Queues a request, waits up to {@code nanoseconds} for it, and returns whether the bytes were counted. The request
      * behaves like {@code admit} if {@code admits} is true, and like {@code reserve} otherwise. The caller must keep
-     * the owner's {@link Counter} reachable, so that its native address, {@code tracker}, stays valid.
+     * the owner's native address, {@code tracker}, valid (see {@link Lifetime}).
      */
     boolean reserve(UsageTracker owner, long tracker, long bytes, boolean admits, long nanoseconds) throws InterruptedException {
         long deadline = System.nanoTime() + nanoseconds;

@@ -1,6 +1,7 @@
 package org.queuecore;
 
 import static java.util.concurrent.TimeUnit.DAYS;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.queuecore.SeparateJvm.expect;
 
@@ -18,7 +19,7 @@ class ClosedMemoryTest {
     /** An application that bundles the jar, and closes the trackers in its static fields when it stops. */
     public static final class Application implements Runnable {
         private static final UsageTracker BROKER = new UsageTracker(100);
-        private static final UsageTracker QUEUE = new UsageTracker(100, BROKER);
+        private static final UsageTracker QUEUE = busy(new UsageTracker(100, BROKER));
 
         @Override
         public void run() {
@@ -49,15 +50,46 @@ class ClosedMemoryTest {
         }
     }
 
-    /** Closes trackers until the collector runs. Each holds about 1 KiB of native memory until then. */
+    /** Makes more calls than a tracker registers, so that only the collector can free it. */
+    private static UsageTracker busy(UsageTracker tracker) {
+        for (int call = 0; call < 1100; call++) {
+            tracker.isFull();
+        }
+        return tracker;
+    }
+
+    /** Runs without a collector, and uses every call, because one that forgot its hold would keep the memory. */
     static final class TemporaryQueues {
+        public static void main(String[] arguments) throws InterruptedException {
+            UsageTracker broker = new UsageTracker(0);
+            for (int round = 0; round < 100; round++) {
+                UsageTracker tenant = new UsageTracker(100, broker);
+                UsageTracker queue = new UsageTracker(100, tenant);
+                queue.whenBelow(50);
+                queue.increase(100);
+                queue.setLimit(100);
+                queue.setPercentStep(1);
+                queue.whenBelow(50).cancel(false);
+                expect(false, queue.admit(1, 0, DAYS) || queue.reserve(1, 1, NANOSECONDS));
+                queue.admitAsync(1, 1, DAYS, Runnable::run, Admission::close).cancel();
+                OldMessages.useAndQuery(tenant);
+                OldMessages.useAndQuery(queue);
+            }
+            while (UsageTracker.count() > 1) {
+                Thread.sleep(1); // The dispatcher thread may be in the middle of a call.
+            }
+        }
+    }
+
+    /** Closes busy trackers until the collector runs. Each holds about 1 KiB of native memory until then. */
+    static final class BusyQueues {
         public static void main(String[] arguments) {
             UsageTracker broker = new UsageTracker(0);
             System.gc();
             Reference<Object> untilCollection = new WeakReference<>(new Object());
             int closed = 0;
             for (; untilCollection.get() != null; closed++) {
-                new UsageTracker(100, broker).close();
+                busy(new UsageTracker(100, broker)).close();
             }
             if (closed > 8192) {
                 throw new AssertionError(closed + " closed trackers have piled up beside a young generation of 16 MiB");
@@ -81,7 +113,7 @@ class ClosedMemoryTest {
 
         public static void main(String[] arguments) throws InterruptedException {
             UsageTracker broker = new UsageTracker(1000);
-            UsageTracker queue = new UsageTracker(100, broker);
+            UsageTracker queue = busy(new UsageTracker(100, broker));
             queue.increase(100);
             expect(false, queue.tryAdmit(1));
             broker.increase(1000);
@@ -107,8 +139,13 @@ class ClosedMemoryTest {
     }
 
     @Test
-    void closedTrackersDoNotPileUpBetweenCollections() throws Exception {
-        SeparateJvm.run(TemporaryQueues.class, "-Xmx64m", "-Xmn16m", "-XX:+UseSerialGC");
+    void temporaryQueuesAreFreedWithoutACollection() throws Exception {
+        SeparateJvm.run(TemporaryQueues.class, "-XX:+UnlockExperimentalVMOptions", "-XX:+UseEpsilonGC", "-Xmx256m");
+    }
+
+    @Test
+    void busyTrackersDoNotPileUpBetweenCollections() throws Exception {
+        SeparateJvm.run(BusyQueues.class, "-Xmx64m", "-Xmn16m", "-XX:+UseSerialGC");
     }
 
     @Test
@@ -137,7 +174,8 @@ class ClosedMemoryTest {
         for (int round = 0; round < 20; round++) {
             List<UsageTracker> queues = new ArrayList<>();
             for (int queue = 0; queue < 100; queue++) {
-                queues.add(new UsageTracker(1000, broker));
+                UsageTracker tracker = new UsageTracker(1000, broker);
+                queues.add(queue % 2 == 0 ? busy(tracker) : tracker);
             }
             UsageTrackerTest.inParallel(thread -> {
                 if (thread == 0) {
