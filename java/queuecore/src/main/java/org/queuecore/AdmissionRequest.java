@@ -173,7 +173,7 @@ final class AdmissionRequest extends AsyncRequest implements Runnable {
      */
     synchronized void release() {
         if (isReserved && !isReleased) {
-            tracker.decrease(bytes);
+            tracker.releaseGrant(bytes);
             isReleased = true;
         }
     }

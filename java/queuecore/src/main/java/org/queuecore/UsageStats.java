@@ -14,7 +14,7 @@ import javax.management.ConstructorParameters;
  * can return this class as an attribute.
  */
 public final class UsageStats {
-    /** The bytes in use in the tracker and its descendants; negative if more were released than counted. */
+    /** The bytes in use in the tracker and its descendants. */
     public final long usage;
     /** The tracker's own limit in bytes, or 0 if it is unlimited. */
     public final long limit;
@@ -39,6 +39,11 @@ public final class UsageStats {
      * retries before it queues. An {@code admit} that queues behind another {@code admit} counts once.
      */
     public final long refusals;
+    /**
+     * How often the count of the tracker or a descendant has stopped at 0, because more bytes were released than had
+     * been counted. It stays 0 in a correct program, so alert on any other value.
+     */
+    public final long excessReleases;
 
     /**
      * Creates a snapshot from the given values, without validating them. JMX proxies use this constructor to rebuild an
@@ -53,12 +58,13 @@ public final class UsageStats {
      * @param oldestAgeMicros the age of the oldest waiting request, in microseconds
      * @param heldBytes the free bytes that are set aside for the first waiting request
      * @param refusals the number of attempts that the tracker or an ancestor refused
+     * @param excessReleases how often a count has stopped at 0
      */
     @SuppressWarnings("exports") // Only JMX reads the annotation, so callers do not need its module.
     @ConstructorParameters({"usage", "limit", "waiting", "waits", "waitedMicros", "oldestBytes", "oldestAgeMicros", "heldBytes",
-            "refusals"})
+            "refusals", "excessReleases"})
     public UsageStats(long usage, long limit, long waiting, long waits, long waitedMicros, long oldestBytes, long oldestAgeMicros,
-            long heldBytes, long refusals) {
+            long heldBytes, long refusals, long excessReleases) {
         this.usage = usage;
         this.limit = limit;
         this.waiting = waiting;
@@ -68,6 +74,7 @@ public final class UsageStats {
         this.oldestAge = Duration.of(oldestAgeMicros, ChronoUnit.MICROS);
         this.heldBytes = heldBytes;
         this.refusals = refusals;
+        this.excessReleases = excessReleases;
     }
 
     /**
@@ -78,19 +85,20 @@ public final class UsageStats {
         Native.stats(tracker, numbers);
         return new UsageStats(numbers[Slots.Stats.USAGE], numbers[Slots.Stats.LIMIT], numbers[Slots.Stats.WAITING],
                 numbers[Slots.Stats.WAITS], numbers[Slots.Stats.WAITED_MICROSECONDS], numbers[Slots.Stats.OLDEST_BYTES],
-                numbers[Slots.Stats.OLDEST_AGE_MICROSECONDS], numbers[Slots.Stats.HELD_BYTES], numbers[Slots.Stats.REFUSALS]);
+                numbers[Slots.Stats.OLDEST_AGE_MICROSECONDS], numbers[Slots.Stats.HELD_BYTES], numbers[Slots.Stats.REFUSALS],
+                numbers[Slots.Stats.EXCESS_RELEASES]);
     }
 
     /** Returns the snapshot of a tracker that has stopped counting, with the cumulative values from {@code numbers}. */
     static UsageStats ofClosed(long limit, long[] numbers) {
         return new UsageStats(0, limit, 0, numbers[Slots.Stats.WAITS], numbers[Slots.Stats.WAITED_MICROSECONDS], 0, 0, 0,
-                numbers[Slots.Stats.REFUSALS]);
+                numbers[Slots.Stats.REFUSALS], numbers[Slots.Stats.EXCESS_RELEASES]);
     }
 
     /**
      * Returns the bytes that were in use in the tracker and its descendants when the snapshot was taken.
      *
-     * @return the usage in bytes, which may exceed the limit, and is negative if more were released than counted
+     * @return the usage in bytes, which may exceed the limit
      */
     public long getUsage() {
         return usage;
@@ -172,6 +180,16 @@ public final class UsageStats {
     }
 
     /**
+     * Returns how often the count of the tracker or a descendant has stopped at 0, because more bytes were released than
+     * had been counted.
+     *
+     * @return the number since the tracker was created, which is 0 in a correct program
+     */
+    public long getExcessReleases() {
+        return excessReleases;
+    }
+
+    /**
      * Returns the names and values of all fields, for logging.
      *
      * @return a single line, whose format may change between releases
@@ -180,6 +198,6 @@ public final class UsageStats {
     public String toString() {
         return "UsageStats[usage=" + usage + ", limit=" + limit + ", waiting=" + waiting + ", waits=" + waits + ", waited=" + waited
                 + ", oldestBytes=" + oldestBytes + ", oldestAge=" + oldestAge + ", heldBytes=" + heldBytes + ", refusals=" + refusals
-                + "]";
+                + ", excessReleases=" + excessReleases + "]";
     }
 }

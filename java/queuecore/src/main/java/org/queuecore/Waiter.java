@@ -45,7 +45,7 @@ final class Waiter extends Request {
             sleep(tracker, deadline);
         } catch (Throwable e) {
             if (finish(tracker, ticket)) {
-                owner.decrease(bytes);
+                owner.releaseGrant(bytes);
             }
             throw e;
         }

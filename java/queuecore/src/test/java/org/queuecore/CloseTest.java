@@ -170,7 +170,11 @@ class CloseTest {
             } else if (kind < 50) {
                 tracker.tryReserve(5);
             } else {
-                tracker.increase(random.nextInt(20) - 10);
+                try {
+                    tracker.increase(random.nextInt(20) - 10);
+                } catch (IllegalStateException e) {
+                    // The count has stopped at 0, which must not leave bytes in a parent either.
+                }
             }
         }
     }
@@ -180,6 +184,6 @@ class CloseTest {
         broker.increase(40);
         assertFalse(broker.tryReserve(70));
         assertEquals("UsageStats[usage=40, limit=100, waiting=0, waits=0, waited=PT0S, oldestBytes=0, oldestAge=PT0S, heldBytes=0,"
-                + " refusals=1]", broker.stats().toString());
+                + " refusals=1, excessReleases=0]", broker.stats().toString());
     }
 }

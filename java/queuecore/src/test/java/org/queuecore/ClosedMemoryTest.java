@@ -119,7 +119,7 @@ class ClosedMemoryTest {
             broker.increase(1000);
             queue.close();
             List<Object> answers = List.of(false, false, false, false, true, 0L, 0, false, true, true, 100L,
-                    new UsageStats(0, 100, 0, 0, 0, 0, 0, 0, 1).toString());
+                    new UsageStats(0, 100, 0, 0, 0, 0, 0, 0, 1, 0).toString());
             expect(answers, useAndQuery(queue));
             while (UsageTracker.count() > 1) {
                 System.gc();

@@ -17,7 +17,7 @@ class IsFullTest {
     void eachWayToTheLimitIsSeen() {
         for (int seed = 0; seed < 3000; seed++) {
             Random random = new Random(seed);
-            UsageTracker tracker = new UsageTracker(random.nextInt(100));
+            UsageTracker tracker = UsageTracker.allowingNegativeUsage(random.nextInt(100));
             for (int step = 0; step < 6; step++) {
                 int bytes = random.nextInt(80);
                 switch (random.nextInt(7)) {

@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 
 /** Checks that an application's MXBean can return {@link UsageStats} as an attribute. */
 class JmxTest {
-    private static final UsageStats STATS = new UsageStats(1, 2, 3, 4, 5, 6, 7, 8, 9);
+    private static final UsageStats STATS = new UsageStats(1, 2, 3, 4, 5, 6, 7, 8, 9, 10);
 
     private final MBeanServer server = MBeanServerFactory.newMBeanServer();
 
@@ -37,7 +37,7 @@ class JmxTest {
     void aConsoleSeesEachStatisticAsANumber() throws JMException {
         CompositeData data = (CompositeData) server.getAttribute(register(() -> STATS), "Memory");
         Map<String, Long> expected = Map.of("usage", 1L, "limit", 2L, "waiting", 3L, "waits", 4L, "waitedMicros", 5L,
-                "oldestBytes", 6L, "oldestAgeMicros", 7L, "heldBytes", 8L, "refusals", 9L);
+                "oldestBytes", 6L, "oldestAgeMicros", 7L, "heldBytes", 8L, "refusals", 9L, "excessReleases", 10L);
         assertEquals(expected.keySet(), data.getCompositeType().keySet());
         expected.forEach((name, value) -> assertEquals(value, data.get(name), name));
         assertEquals(UsageStats.class.getFields().length, expected.size(), "each field needs a getter");

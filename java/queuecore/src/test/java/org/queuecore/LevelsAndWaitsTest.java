@@ -64,10 +64,10 @@ class LevelsAndWaitsTest {
         Random random = new Random(1);
         long usage = 0;
         for (int i = 0; i < 400_000; i++) {
-            long change = (random.nextInt(3000) - 1000) * (i < 190_000 ? 1 : -1);
+            long change = Math.max((random.nextInt(3000) - 1000) * (i < 190_000 ? 1 : -1), -usage);
             tracker.increase(change);
             usage += change;
-            long percent = Math.max(usage, 0) * 100 / LIMIT;
+            long percent = usage * 100 / LIMIT;
             for (int mark : new int[] {-1, 0, 30, 70, 100, 110, 130, Integer.MAX_VALUE}) {
                 assertEquals(percent < mark, tracker.isBelow(mark));
             }

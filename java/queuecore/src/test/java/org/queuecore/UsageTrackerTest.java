@@ -44,7 +44,8 @@ class UsageTrackerTest {
             long limit = 1L << random.nextInt(45);
             int step = 1 + random.nextInt(3) * 7;
             boolean isWatched = random.nextBoolean();
-            UsageTracker tracker = new UsageTracker(limit);
+            boolean mayBeNegative = seed % 2 == 0;
+            UsageTracker tracker = mayBeNegative ? UsageTracker.allowingNegativeUsage(limit) : new UsageTracker(limit);
             tracker.setPercentStep(step);
             tracker.watchPercent(isWatched);
             long usage = 0;
@@ -64,7 +65,7 @@ class UsageTrackerTest {
                     assertEquals(fits, tracker.tryReserve(bytes), "seed " + seed);
                     usage += fits ? bytes : 0;
                 } else {
-                    long change = random.nextBoolean() ? bytes : -bytes;
+                    long change = random.nextBoolean() ? bytes : -(mayBeNegative ? bytes : Math.min(bytes, usage));
                     usage += change;
                     boolean hasChanged = Math.max(usage, 0) * 100 / limit / step * step != percent;
                     assertEquals(isWatched && hasChanged, tracker.increase(change), "seed " + seed);

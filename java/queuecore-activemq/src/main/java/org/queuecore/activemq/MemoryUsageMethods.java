@@ -82,7 +82,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             unwatchedMark = NO_LISTENER;
             trackedLimit = limiterLimit();
             // ActiveMQ accepts any negative limit and is then never full, whereas the tracker rejects those below -1.
-            tracker = new UsageTracker(Math.max(trackedLimit, 0));
+            // ActiveMQ's usage can also be negative, for example while a message is released before it is counted.
+            tracker = UsageTracker.allowingNegativeUsage(Math.max(trackedLimit, 0));
         }
     }
 

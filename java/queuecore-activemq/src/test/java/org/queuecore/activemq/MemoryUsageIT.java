@@ -62,6 +62,16 @@ class MemoryUsageIT {
         assertFalse(child.isFull());
     }
 
+    @Test
+    void aReleaseBeforeItsIncreaseLeavesNoBytesAsInActiveMq() {
+        child.decreaseUsage(300);
+        assertEquals(-300, child.getUsage());
+        assertEquals(-300, parent.getUsage());
+        child.increaseUsage(300);
+        assertEquals(0, child.getUsage());
+        assertEquals(0, parent.getUsage());
+    }
+
     private interface Wait {
         void run() throws InterruptedException;
     }
