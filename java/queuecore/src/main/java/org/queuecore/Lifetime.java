@@ -11,12 +11,13 @@ import java.util.concurrent.atomic.AtomicLong;
  * There are two ways to know that:
  *
  * <ul>
- * <li>At first, every call registers by taking a <i>hold</i>, and whoever releases the last hold of a closed tracker
+ * <li>At first, every call takes a <i>hold</i>, and whoever releases the last hold of a closed tracker
  *     frees it. That covers temporary queues, which a broker can create much faster than the collector would run.
  * <li>Holds would bring back the contention that the tracker exists to avoid. So after a thousand calls, the tracker
- *     becomes <i>busy</i>: calls no longer register, and the garbage collector decides when to free the memory, as for
- *     a direct {@code ByteBuffer}. {@link Counter#addBallast} makes it run before much native memory has accumulated.
- *     The collector also frees a tracker that was never closed, or whose hold an error has left behind.
+ *     becomes <i>busy</i>: it takes one hold that it never releases, and the per-message calls take none. The garbage
+ *     collector then decides when to free the memory, as for a direct {@code ByteBuffer}, and {@link Counter#addBallast}
+ *     makes it run before much native memory has accumulated. The collector also frees a tracker that was never closed,
+ *     or whose hold an error has left behind.
  * </ul>
  *
  * <p>The collector watches the {@link Counter}, not the {@link UsageTracker}. An open tracker refers to its counter
@@ -35,11 +36,11 @@ import java.util.concurrent.atomic.AtomicLong;
  *     other callers of {@code Native.free} free trackers that no other Java code has seen: the scratch trackers of
  *     {@code Counter} and {@link Preload}, and a tracker whose constructor fails. A constructor that finds the parent
  *     closed frees its tracker by running the action early.
- * <li><b>Every access outside the cleaning action lies between {@code UsageTracker.enter} and {@link Counter#exit}.</b>
- *     {@code enter} takes a hold, which fails once the last one is gone. In a busy tracker, it relies instead on holds
- *     that are never released. {@code exit} keeps the {@code Counter} reachable until then, because the JVM could
- *     otherwise collect it as soon as the method has loaded the address. A {@code UsageTracker} does not store the
- *     address, and answers from Java's own fields if {@code enter} returns null.
+ * <li><b>Every access outside the cleaning action is covered by a hold, and keeps the {@code Counter} reachable.</b>
+ *     The hold is either a busy tracker's, or comes from {@code UsageTracker.enter}, which fails once the last one is
+ *     gone. The access ends with {@link Counter#exit} or {@code Reference.reachabilityFence(counter)}, because the JVM
+ *     could otherwise collect the counter as soon as the method has loaded the address. A {@code UsageTracker} does not
+ *     store the address, and answers from Java's own fields if {@code enter} returns null.
  * <li><b>Helpers use the address only during such an access.</b> {@code Counter}, {@link Waiter}, {@link UsageStats}
  *     and this class use the address only when a {@code UsageTracker} method or the cleaning action calls them. Code
  *     that runs later, such as a {@link Notice}, holds the {@code UsageTracker} and calls its methods.
@@ -75,12 +76,9 @@ import java.util.concurrent.atomic.AtomicLong;
 final class Lifetime {
     private static final long[] NO_STATS = new long[Slots.Stats.LENGTH];
 
-    /** So many holds that no number of calls can release them. */
-    private static final long UNTIL_COLLECTED = 1L << 62;
-
     /** Runs the cleaning action early. The tracker's constructor sets it before the first hold can be released. */
     volatile Cleaner.Cleanable cleanable;
-    /** The registered calls in progress, plus 1 until the tracker is detached. It never rises again from 0. */
+    /** The calls' holds, plus 1 until the tracker is detached, plus 1 if it is busy. It never rises again from 0. */
     private final AtomicLong holds = new AtomicLong(1);
     private final long address;
     private final Lifetime parent;
@@ -122,11 +120,6 @@ final class Lifetime {
         if (holds.decrementAndGet() == 0) {
             cleanable.clean();
         }
-    }
-
-    /** Leaves the freeing to the garbage collector. The caller has a hold, and calls this method at most once. */
-    void holdUntilCollected() {
-        holds.addAndGet(UNTIL_COLLECTED);
     }
 
     /**

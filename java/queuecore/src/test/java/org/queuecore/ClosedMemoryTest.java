@@ -50,7 +50,7 @@ class ClosedMemoryTest {
         }
     }
 
-    /** Makes more calls than a tracker registers, so that only the collector can free it. */
+    /** Makes so many calls that only the collector can free the tracker. */
     private static UsageTracker busy(UsageTracker tracker) {
         for (int call = 0; call < 1100; call++) {
             tracker.isFull();
