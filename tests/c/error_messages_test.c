@@ -24,7 +24,7 @@ static qc_usage *new_tracker(void) {
 
 static void block_in_callback(void *memory, qc_status status) {
     CHECK_EQUAL(status, QC_OK);
-    FAILS(qc_usage_reserve(memory, 1000, -1), QC_ERR_MISUSE, "post a task");
+    FAILS(qc_usage_reserve(memory, 1000, QC_WAIT_FOREVER), QC_ERR_MISUSE, "post a task");
 }
 
 static void tracker_errors_say_what_to_do(void) {
@@ -32,7 +32,7 @@ static void tracker_errors_say_what_to_do(void) {
     const qc_usage_options unsized = {.limit_bytes = 1000};
     FAILS(qc_usage_create(&unsized, &memory), QC_ERR_INVALID, "before the call");
     memory = new_tracker();
-    FAILS(qc_usage_reserve(memory, 1001, -1), QC_ERR_FULL, "raise the limit");
+    FAILS(qc_usage_reserve(memory, 1001, QC_WAIT_FOREVER), QC_ERR_FULL, "raise the limit");
     FAILS(qc_usage_increase(memory, (uint64_t)-10), QC_ERR_INVALID, "negative");
     FAILS(qc_usage_set_window_shrinking(memory, 3), QC_ERR_INVALID, "QC_SHRINK_NEVER");
 
@@ -131,7 +131,7 @@ static void group_errors_say_what_to_do(void) {
     FAILS(qc_group_sent(group, queue, 5), QC_ERR_NOT_FOUND, "queue was removed");
     FAILS(qc_group_clear(group, queue), QC_ERR_MISUSE, "another group");
     CHECK_EQUAL(qc_usage_increase(memory, 1000), QC_OK);
-    FAILS(qc_usage_admit(queue_memory, 10, -1), QC_ERR_STOPPED, "queue was removed");
+    FAILS(qc_usage_admit(queue_memory, 10, QC_WAIT_FOREVER), QC_ERR_STOPPED, "queue was removed");
     FAILS(qc_cursor_resume_ready(), QC_ERR_MISUSE, "qc_cursor_defer_ready");
     qc_group_destroy(group);
     qc_usage_destroy(queue_memory);

@@ -88,7 +88,7 @@ static void give_back(void *usage, qc_status status) {
 }
 
 static void first_waiter(Subject *subject) {
-    CHECK(qc_usage_reserve(subject->child, LIMIT, -1) == QC_OK);
+    CHECK(qc_usage_reserve(subject->child, LIMIT, QC_WAIT_FOREVER) == QC_OK);
     add(&unanswered, 1);
     CHECK(qc_usage_reserve_async(subject->usage, LIMIT, give_back, subject->usage, NULL) == QC_OK);
     CHECK(qc_usage_decrease(subject->child, LIMIT) == QC_OK);

@@ -7,7 +7,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static const int64_t SECOND = 1000000000;
 
 static qc_usage *create(uint64_t limit, qc_usage *parent) {
     qc_usage_options options = {0};
@@ -61,7 +60,7 @@ static void misuse(void) {
 }
 
 static void *reserve_600(void *usage) {
-    return (void *)(intptr_t)qc_usage_reserve(usage, 600, 100 * SECOND);
+    return (void *)(intptr_t)qc_usage_reserve(usage, 600, QC_WAIT_FOREVER);
 }
 
 static uint64_t waiting(qc_usage *usage) {
@@ -71,13 +70,26 @@ static uint64_t waiting(qc_usage *usage) {
     return stats.waiting;
 }
 
+static void a_passed_deadline_does_not_wait_forever(void) {
+    const int64_t remaining[] = {0, -2, -5000000, INT64_MIN};
+    qc_usage *usage = create(100, NULL);
+    CHECK_EQUAL(qc_usage_admit(usage, 100, -2), QC_OK);
+    for (size_t i = 0; i < sizeof remaining / sizeof *remaining; i++) {
+        CHECK_EQUAL(qc_usage_admit(usage, 10, remaining[i]), QC_ERR_TIMEOUT);
+        CHECK_EQUAL(qc_usage_reserve(usage, 10, remaining[i]), QC_ERR_TIMEOUT);
+        CHECK_EQUAL(qc_usage_wait_for_space(usage, remaining[i]), QC_ERR_TIMEOUT);
+    }
+    CHECK_EQUAL(qc_usage_bytes(usage), 100);
+    qc_usage_destroy(usage);
+}
+
 static void waits(void) {
     qc_usage *parent = create(1000, NULL), *child = create(1000, parent);
     pthread_t thread;
     void *result;
     CHECK(qc_usage_increase(parent, 500) == QC_OK);
     CHECK(qc_usage_reserve(child, 600, 1000) == QC_ERR_TIMEOUT);
-    CHECK(qc_usage_reserve(child, 1001, -1) == QC_ERR_FULL);
+    CHECK(qc_usage_reserve(child, 1001, QC_WAIT_FOREVER) == QC_ERR_FULL);
     CHECK(qc_usage_wait_for_space(child, 0) == QC_OK);
     CHECK(waiting(parent) == 0);
 
@@ -92,7 +104,7 @@ static void waits(void) {
     CHECK(qc_usage_stop(parent) == QC_OK);
     pthread_join(thread, &result);
     CHECK((intptr_t)result == QC_ERR_STOPPED);
-    CHECK(qc_usage_reserve(child, 600, -1) == QC_ERR_STOPPED);
+    CHECK(qc_usage_reserve(child, 600, QC_WAIT_FOREVER) == QC_ERR_STOPPED);
     CHECK(qc_usage_start(parent) == QC_OK);
     CHECK(qc_usage_reserve(child, 600, 0) == QC_ERR_TIMEOUT);
     qc_usage_destroy(child);
@@ -183,6 +195,7 @@ static void forked(void) {
 int main(void) {
     counting();
     misuse();
+    a_passed_deadline_does_not_wait_forever();
     waits();
     requests();
     listeners();
