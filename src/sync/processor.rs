@@ -8,6 +8,8 @@ use super::{AtomicU32, Ordering::Relaxed};
 /// Our numbers plus 1 by those of the system, or 0.
 static NUMBERS: [AtomicU32; 1024] = [const { AtomicU32::new(0) }; 1024];
 static IN_USE: AtomicU32 = AtomicU32::new(0);
+/// The number of CPUs that the system reports, or 0 until the first tracker is created.
+static OF_MACHINE: AtomicU32 = AtomicU32::new(0);
 
 #[cfg(test)]
 thread_local! {
@@ -77,13 +79,22 @@ pub(crate) fn processors_in_use() -> usize {
     IN_USE.load(Relaxed) as usize
 }
 
-/// How many processors may get one, wherever the calling thread is pinned. The C library may allocate.
+/// How many processors may get one, wherever the calling thread is pinned.
 pub(crate) fn processors_of_machine() -> usize {
     let highest_seen = NUMBERS.iter().rposition(|number| number.load(Relaxed) != 0).unwrap_or(0);
-    super::system::processors().max(highest_seen + 1)
+    (OF_MACHINE.load(Relaxed) as usize).max(highest_seen + 1)
 }
 
-pub(crate) use rseq::prepare as prepare_processor;
+/// Runs whenever a tracker is created. It counts the CPUs now instead of at the first contention, because glibc opens a
+/// file for that, which a sandbox may forbid after startup.
+pub(crate) fn prepare_processor() {
+    rseq::prepare();
+    // Threads that create their first trackers at once each count, so that none returns before the number is stored.
+    // Relaxed ordering is enough, because whatever passes a tracker to another thread also publishes this store.
+    if OF_MACHINE.load(Relaxed) == 0 {
+        OF_MACHINE.fetch_max(super::system::processors().max(1) as u32, Relaxed);
+    }
+}
 
 /// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`). A call of the
 /// C library costs as much as an atomic operation.

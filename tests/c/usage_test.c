@@ -7,7 +7,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-
 static qc_usage *create(uint64_t limit, qc_usage *parent) {
     qc_usage_options options = {0};
     qc_usage *usage;
