@@ -43,7 +43,6 @@ void on_publish(const std::shared_ptr<Connection>& connection, const std::string
     connection->pause();                              // hold back its later publishes
     connection->request = tracker.admit_async(size_of(body), [connection, body](qc_status status) {
         loop.post([connection, body, status] {
-            connection->request.reset();
             queuecore::Reservation memory;
             if (status == QC_OK) memory = tracker.adopt(size_of(body));
             if (connection->is_closed) return; // releases the bytes
@@ -56,7 +55,7 @@ void on_publish(const std::shared_ptr<Connection>& connection, const std::string
 
 void on_disconnect(Connection& connection) {
     connection.is_closed = true;
-    if (const auto request = std::exchange(connection.request, {})) tracker.cancel(*request);
+    if (connection.request) tracker.cancel(*connection.request);
 }
 // [async]
 
