@@ -137,7 +137,6 @@ void delete_a_full_queue() {
 void reserve_an_upper_bound() {
     constexpr std::size_t max_frame_bytes = 100;
     const auto read_and_decompress = [] { return std::string("a frame"); };
-    tracker.set_stall_timeout(30s); // healthy consumers never pause this long
     queuecore::Reservation memory = tracker.acquire(max_frame_bytes);
     if (!memory) return;
     const std::string frame = read_and_decompress();
