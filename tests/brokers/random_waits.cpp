@@ -115,6 +115,6 @@ void play_brokers(std::chrono::seconds stall_timeout, Count max_starved_percent,
 } // namespace
 
 int main() {
-    play_brokers(std::chrono::seconds(0), /*max_starved_percent=*/3, /*max_stopped=*/15);
+    play_brokers(std::chrono::seconds(0), /*max_starved_percent=*/0, /*max_stopped=*/15);
     play_brokers(std::chrono::seconds(2), /*max_starved_percent=*/0, /*max_stopped=*/49);
 }

@@ -50,8 +50,10 @@ struct Model {
     line: Vec<(u64, Grant)>,
     passed: u64,
     is_setting_aside: bool,
+    setting_aside_since: u64,
     last_change: u64,
     longest_pause: u64,
+    backoff: u64,
     cooldown_until: u64,
 }
 
@@ -60,6 +62,9 @@ impl Model {
         let mut at = 0;
         while let Some(&(bytes, _)) = self.line.get(at) {
             let is_smaller_refused = bytes > self.free && bytes < self.line[0].0;
+            if !self.is_setting_aside {
+                self.setting_aside_since = now();
+            }
             self.is_setting_aside |=
                 now() >= self.cooldown_until && (is_smaller_refused || self.passed >= LIMIT / 2);
             if bytes > self.free || (self.is_setting_aside && at > 0) {
@@ -71,7 +76,7 @@ impl Model {
             self.line.remove(at).1.store(now(), Relaxed);
         }
         if self.line.is_empty() {
-            self.longest_pause = 0;
+            (self.longest_pause, self.backoff) = (0, 0);
         }
     }
 }
@@ -91,11 +96,12 @@ impl Engine for Model {
     }
 
     fn on_timer(&mut self) {
-        let timeout = (4 * self.longest_pause).clamp(10, 10_000);
+        let timeout = (4 * self.longest_pause).clamp(10, 10_000).max(self.backoff);
         let is_in_the_way = self.is_setting_aside && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
         if is_in_the_way && now() - self.last_change >= timeout {
             (self.is_setting_aside, self.passed, self.longest_pause) = (false, 0, 0);
-            self.cooldown_until = now() + 20 * timeout;
+            self.backoff = (2 * timeout).min(700);
+            self.cooldown_until = now() + 20 * (now() - self.setting_aside_since).min(10_000 + timeout);
             self.line.rotate_left(1);
             self.grant_waiting();
         }
