@@ -32,6 +32,22 @@ TEST_CASE("missing_rows_do_not_keep_producers_waiting_for_the_quota_after_a_skip
     CHECK_EQUAL(rig.broker->disk_quota().bytes(), disk_size_of(order(4)));
 }
 
+// A skip recounts the whole store, so it also releases the quota of rows that another queue is still waiting for.
+TEST_CASE("missing_rows_that_return_after_a_recount_are_not_released_twice") {
+    Rig rig;
+    publish_orders(rig, "q", 1, 300);
+    rig.wait_for_stored(300);
+    rig.sql({"CREATE TABLE backup AS SELECT * FROM messages WHERE CAST(CAST(id AS TEXT) AS INTEGER) BETWEEN 201 AND 205"});
+    rig.lose_rows(201, 205);
+    rig.subscribe("q");
+    wait_for_stop(5);
+    rig.expect_deliveries("q", 1, 200);
+    CHECK(skip_and_wait(rig, "other") == Outcome::stored);
+    rig.sql({"INSERT INTO messages SELECT * FROM backup"});
+    rig.expect_deliveries("q", 201, 300);
+    rig.expect_empty_store();
+}
+
 TEST_CASE("missing_rows_of_transient_messages_release_their_quota_after_a_skip") {
     TransientRig rig;
     rig.send_and_wait("q", 1, 400);
@@ -42,7 +58,7 @@ TEST_CASE("missing_rows_of_transient_messages_release_their_quota_after_a_skip")
     rig.expect_deliveries("q", 1, 200);
     CHECK(skip_and_wait(rig, "q") == Outcome::stored);
     rig.expect_deliveries("q", 206, 400);
-    wait_until([&] { return rig.count_spilled_rows() == 0 && rig.broker->disk_quota().bytes() <= 0; });
+    wait_until([&] { return rig.count_spilled_rows() == 0 && rig.broker->disk_quota().bytes() == 0; });
     rig.expect_empty_store();
 }
 

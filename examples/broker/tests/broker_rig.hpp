@@ -128,8 +128,8 @@ struct Rig : Fixture {
     }
     // Waits until the store is empty, and checks that nothing still counts against the quota.
     void expect_empty_store() const {
-        wait_until([&] { return count_rows() == 0 && broker->disk_quota().bytes() <= 0; });
-        CHECK_EQUAL(broker->disk_quota().bytes(), 0);
+        wait_until([&] { return count_rows() == 0 && broker->disk_quota().bytes() == 0; });
+        CHECK_EQUAL(broker->disk_quota().stats().excess_releases, 0);
         check_saved_total();
         CHECK_EQUAL(count_spilled_rows(), 0);
     }

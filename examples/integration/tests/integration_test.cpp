@@ -280,6 +280,7 @@ TEST_CASE("a_lost_row_stops_only_its_queue_until_the_operator_skips_it") {
     rig.acknowledge(2, rig.receive(2, 3));
     rig.paging.skip_missing(broken, 2 * message_bytes);
     CHECK_EQUAL(rig.receive(1, 1).front(), 3);
+    rig.paging.skip_missing(broken, 2 * message_bytes); // a repeated command must not make a release throw
     rig.acknowledge(1, {3});
     rig.check_counters();
 }
