@@ -2,7 +2,8 @@
 // memory, and is resumed after a grant, a timeout, the deletion of its queue, or a shutdown.
 //
 // With Netty, the loop is ctx.executor(), onPublish is channelRead, onDisconnect is channelInactive, and pause and
-// resume are config().setAutoRead(false) and setAutoRead(true).
+// resume are config().setAutoRead(false) and setAutoRead(true). Its NIO transport reports no disconnect during a pause,
+// so the timeout is what ends the pause of a client that has left.
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.util.ArrayDeque;
@@ -63,7 +64,7 @@ class Backpressure {
         // [async]
         private final Set<Admission> pending = new HashSet<>(); // one read can contain several messages
 
-        void onPublish(MessageQueue queue, byte[] body) {
+        void onPublish(MessageQueue queue, long id, byte[] body) {
             socket.pause();
             pending.add(queue.memory.admitAsync(body.length, timeoutMillis, MILLISECONDS, loop, admission -> {
                 Admission.Outcome outcome = admission.outcome();
@@ -75,10 +76,10 @@ class Backpressure {
                     socket.resume(); // first, so that an exception below cannot leave the connection paused
                 }
                 if (admission.isGranted() && queue.add(new Message(body, admission))) {
-                    socket.reply("accepted"); // the consumer closes the admission
+                    socket.reply(id, "accepted"); // the consumer closes the admission
                 } else {
                     admission.close();
-                    socket.reply(outcome == Admission.Outcome.TIMED_OUT ? "the broker is full" : "the queue is gone");
+                    socket.reply(id, outcome == Admission.Outcome.TIMED_OUT ? "the broker is full" : "the queue is gone");
                 }
             }));
         }
@@ -100,8 +101,8 @@ class Backpressure {
             System.out.println(name + " is paused");
         }
 
-        void reply(String text) {
-            System.out.println(name + " is told: " + text);
+        void reply(long id, String text) {
+            System.out.println(name + " is told about message " + id + ": " + text);
         }
 
         void resume() {
@@ -126,27 +127,27 @@ class Backpressure {
             Connection alice = new Connection(new Socket("alice"), loop, 60_000);
             Connection bob = new Connection(new Socket("bob"), loop, 60_000);
             Connection carol = new Connection(new Socket("carol"), loop, 10);
-            runUntilResumed(alice, () -> alice.onPublish(orders, body));
+            runUntilResumed(alice, () -> alice.onPublish(orders, 1, body));
 
             runUntilResumed(alice, () -> {
                 System.out.println("-- a full broker, and a disconnect while paused");
-                bob.onPublish(invoices, body);
-                alice.onPublish(invoices, body);
+                bob.onPublish(invoices, 1, body);
+                alice.onPublish(invoices, 2, body);
                 orders.consume(); // the bytes go to bob, who is first in line
                 bob.onDisconnect();
             });
             runUntilResumed(carol, () -> {
                 System.out.println("-- a timeout");
-                carol.onPublish(orders, body);
+                carol.onPublish(orders, 1, body);
             });
             runUntilResumed(alice, () -> {
                 System.out.println("-- a deleted queue");
-                alice.onPublish(orders, body);
+                alice.onPublish(orders, 3, body);
                 orders.delete();
             });
             runUntilResumed(alice, () -> {
                 System.out.println("-- a shutdown");
-                alice.onPublish(invoices, body);
+                alice.onPublish(invoices, 4, body);
                 broker.close();
             });
         }
@@ -157,24 +158,24 @@ class Backpressure {
 }
 // prints: alice is paused
 // prints: alice is resumed
-// prints: alice is told: accepted
+// prints: alice is told about message 1: accepted
 // prints: -- a full broker, and a disconnect while paused
 // prints: bob is paused
 // prints: alice is paused
 // prints: a consumer takes a message
 // prints: alice is resumed
-// prints: alice is told: accepted
+// prints: alice is told about message 2: accepted
 // prints: -- a timeout
 // prints: carol is paused
 // prints: carol is resumed
-// prints: carol is told: the broker is full
+// prints: carol is told about message 1: the broker is full
 // prints: -- a deleted queue
 // prints: alice is paused
 // prints: alice is resumed
-// prints: alice is told: the queue is gone
+// prints: alice is told about message 3: the queue is gone
 // prints: -- a shutdown
 // prints: alice is paused
 // prints: alice is resumed
-// prints: alice is told: the queue is gone
+// prints: alice is told about message 4: the queue is gone
 // prints: a consumer takes a message
 // prints: 0 bytes in use

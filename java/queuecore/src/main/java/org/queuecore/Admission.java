@@ -69,7 +69,8 @@ public final class Admission implements AutoCloseable {
 
     /**
      * Cancels a pending admission, or releases the bytes of a granted one. It is harmless to call this method again,
-     * after any other outcome, or after the tracker was closed.
+     * after any other outcome, or after the tracker was closed. It never throws: if the bytes were also released with
+     * {@link UsageTracker#decrease}, only {@link UsageStats#excessReleases} can report that.
      */
     @Override
     public void close() {

@@ -130,7 +130,7 @@ final class AdmissionLine implements Runnable {
             tracker.tick();
         }
         advance(request);
-        if (request.list == waiting && request.hasEnded) {
+        if (request.list == waiting && request != waiting.first && request.hasEnded) {
             // This request is granted, but an earlier one still waits. The native tracker lets that happen in a rare
             // race, while the earlier request moves from one full level to another. If this request's bytes kept the
             // tracker full, each would wait for the other. So release them, to be counted again when the callback
