@@ -17,6 +17,7 @@ MISTAKES = [
     "while (CALL) return;",
     "if (auto result = CALL) return;",
     "bool ok = CALL; (void)ok;",
+    "bool ok = true; ok &= CALL; (void)ok;",
     "assert(CALL);",
     "if (tracker.is_full() && CALL) return;",
     "(void)(CALL ? 1 : 2);",
