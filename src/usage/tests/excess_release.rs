@@ -65,6 +65,17 @@ fn the_count_cannot_be_set_below_zero() {
 }
 
 #[test]
+fn releasing_a_purged_message_does_not_raise_the_limit() {
+    let broker = tracker(1000, None);
+    let queue = tracker(0, Some(&broker));
+    queue.increase(10).unwrap();
+    queue.set_bytes(0).unwrap();
+    assert_eq!(queue.decrease(10), Err(messages::EXCESS_RELEASE));
+    queue.check(0);
+    broker.check(0);
+}
+
+#[test]
 fn an_empty_tracker_still_avoids_contention() {
     let usage = tracker(1 << 30, None);
     contend(&usage);
