@@ -36,7 +36,8 @@ struct Insert {
 };
 
 /// Deletes one message, which no other change may delete. Its size saves a lookup. The store sets that to 0 if the row
-/// was lost, and a Recount has already subtracted it.
+/// was lost, and a Recount has already subtracted it. The store also caps it at its own total, as it does the result of an
+/// EraseSlice, because a lost row can reappear after a Recount.
 struct Erase {
     QueueNumber queue;
     std::uint64_t sequence, disk_bytes;

@@ -10,16 +10,17 @@
 //!
 //! # Invariants
 //! 1. A correct program is never corrected. A correction requires a negative `total`, and `total` is never below the
-//!    usage (invariant 1 in `counter/mod.rs`). Calls that can briefly take a parent's usage below 0 first exempt it from
-//!    corrections (`exempt_parents`).
-//! 2. A correction never raises a count above the bytes that have been counted there and are still to be released there,
-//!    because the difference would stay, and producers could block forever. A tracker's own correction ends at 0, so the danger is a parent
-//!    that is corrected twice for the same bytes: first on its own, while a child's deficit is still hidden, and then
-//!    by that child. A parent therefore remembers its own corrections in `Locked::own_corrections`, and deducts them
-//!    from those of its children. It updates that number and its count under the tracker's lock, so that the two kinds
-//!    of correction cannot interleave. The parent cannot tell whether an own correction was due to a child, so after an
-//!    excess release of its own, it lets as many excess bytes of its children through. That errs on the low side, which
-//!    the next correction repairs.
+//!    usage (invariant 1 in `counter/mod.rs`). Java's `close` can briefly take the usage below 0, so it first exempts
+//!    the tracker and its parents from corrections (`clear_closed` in `layout.rs`).
+//! 2. A correction never raises a count above the bytes that were counted there and are still to be released there,
+//!    because the difference would stay, and producers could block forever. A tracker's own correction ends at 0, so
+//!    the danger is a parent that is corrected twice for the same bytes: first on its own, while a child's deficit is
+//!    still hidden, and then by that child. A parent therefore remembers its own corrections in
+//!    `Locked::own_corrections`, and deducts them from those of its children. It updates that number and its count
+//!    under the tracker's lock, so that the two kinds of correction cannot interleave.
+//!
+//! A parent cannot tell whether an own correction was due to a child. After an excess release of its own, it therefore
+//! lets as many excess bytes of its children through. That errs on the low side, which its next correction repairs.
 
 use super::counter::Wakeups;
 use super::tracker::Usage;
@@ -38,7 +39,7 @@ impl Usage {
         for (above, level) in self.levels().enumerate() {
             let mut locked = level.lock();
             if above == 0 {
-                // Check again after `total` has been read, because `exempt_parents` may have run just before the
+                // Check again after `total` has been read, because `begin_exemption` may have run just before the
                 // change that made it negative.
                 correction = self.counter.raise_to_zero(|| !self.may_be_negative());
                 if correction == 0 {
@@ -74,16 +75,12 @@ impl Usage {
         self.exemptions.load(Relaxed) > 0
     }
 
-    /// Exempts this tracker's parents from corrections until this tracker is freed.
-    ///
-    /// This precedes any subtraction of bytes that were read from this tracker's count, instead of being counted by the
-    /// caller. They can include an increase that has not reached the parents yet, whose counts are then too low for a
-    /// moment. A correction at that moment would violate both invariants, and nothing tells us when it has passed.
-    pub(super) fn exempt_parents(&self) {
+    /// Exempts this tracker and its parents from corrections until this tracker is freed.
+    pub(super) fn begin_exemption(&self) {
         // The lock keeps a second caller from returning before all levels are exempt.
         let _locked = self.lock();
-        if !self.has_exempted_parents.swap(true, Relaxed) {
-            self.levels().skip(1).for_each(|level| _ = level.exemptions.fetch_add(1, Relaxed));
+        if !self.has_own_exemption.swap(true, Relaxed) {
+            self.levels().for_each(|level| _ = level.exemptions.fetch_add(1, Relaxed));
         }
     }
 

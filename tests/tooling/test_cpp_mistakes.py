@@ -18,6 +18,8 @@ MISTAKES = [
     "if (auto result = CALL) return;",
     "bool ok = CALL; (void)ok;",
     "bool ok = true; ok &= CALL; (void)ok;",
+    "(void)(CALL & tracker.is_full());",
+    "(void)(CALL & CALL);",
     "assert(CALL);",
     "if (tracker.is_full() && CALL) return;",
     "(void)(CALL ? 1 : 2);",

@@ -71,6 +71,7 @@ fn releasing_a_purged_message_does_not_raise_the_limit() {
     queue.increase(10).unwrap();
     queue.set_bytes(0).unwrap();
     assert_eq!(queue.decrease(10), Err(messages::EXCESS_RELEASE));
+    assert_eq!(broker.decrease(10), Err(messages::EXCESS_RELEASE));
     queue.check(0);
     broker.check(0);
 }

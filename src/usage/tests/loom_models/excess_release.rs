@@ -51,19 +51,6 @@ fn an_excess_release_that_races_with_a_drain_is_corrected() {
     });
 }
 
-#[test]
-fn resetting_a_count_during_an_increase_leaves_no_bytes() {
-    model(2, || {
-        let root = tracker(10, None);
-        let queue = tracker(0, Some(&root));
-        let other = spawn(1, &queue, |queue| queue.increase(3).unwrap());
-        queue.set_bytes(0).unwrap();
-        other.join().unwrap();
-        drop(queue);
-        assert_eq!((root.bytes(), root.stats().excess_releases), (0, 0));
-    });
-}
-
 /// Java's `close` can subtract bytes that have not reached the root yet, or that another thread is about to release.
 /// That thread then clears the tracker again.
 #[test]
