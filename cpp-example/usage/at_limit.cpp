@@ -79,8 +79,9 @@ Run run() {
     std::this_thread::sleep_for(one_run);
     is_over = true;
     const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - begin;
-    counter.decrease(limit); // lets the producers end that still wait
-    for (std::thread& thread : threads) thread.join();
+    for (int consumer = 0; consumer < consumers; ++consumer) threads[producers + consumer].join();
+    for (const Queue& queue : queues) counter.decrease(queue.messages * message_size); // unblocks the producers
+    for (int producer = 0; producer < producers; ++producer) threads[producer].join();
 
     const auto messages = static_cast<double>(std::max<std::int64_t>(consumed, 1));
     return {messages / seconds.count(), (context_switches() - switches_before) / messages * 1000};
