@@ -19,8 +19,9 @@
 //!    `Locked::own_corrections`, and deducts them from those of its children. It updates that number and its count
 //!    under the tracker's lock, so that the two kinds of correction cannot interleave.
 //!
-//! A parent cannot tell whether an own correction was due to a child. After an excess release of its own, it therefore
-//! lets as many excess bytes of its children through. That errs on the low side, which its next correction repairs.
+//! A parent cannot tell whether a child caused its deficit. So if the broker has released too much at the parent itself,
+//! the parent wrongly deducts that amount from its children's later corrections. Its count is then too low, until it
+//! next stops at zero.
 
 use super::counter::Wakeups;
 use super::tracker::Usage;
@@ -39,7 +40,7 @@ impl Usage {
         for (above, level) in self.levels().enumerate() {
             let mut locked = level.lock();
             if above == 0 {
-                // Check again after `total` has been read, because `begin_exemption` may have run just before the
+                // Check again after `total` has been read, because `allow_negative` may have run just before the
                 // change that made it negative.
                 correction = self.counter.raise_to_zero(|| !self.may_be_negative());
                 if correction == 0 {
@@ -75,8 +76,10 @@ impl Usage {
         self.exemptions.load(Relaxed) > 0
     }
 
-    /// Exempts this tracker and its parents from corrections until this tracker is freed.
-    pub(super) fn begin_exemption(&self) {
+    /// Lets the counts of this tracker and its parents become negative until this tracker is freed, instead of stopping
+    /// them at 0. This is for a [binding](super::layout) that has to reproduce the behaviour of another counter. Any thread
+    /// may call it.
+    pub fn allow_negative(&self) {
         // The lock keeps a second caller from returning before all levels are exempt.
         let _locked = self.lock();
         if !self.has_own_exemption.swap(true, Relaxed) {
@@ -84,13 +87,12 @@ impl Usage {
         }
     }
 
-    /// Ends the exemption that a freed child has given this tracker and its parents. A level that was negative
-    /// meanwhile has dropped its lower bound of 0, and needs the wake-ups to restore it.
+    /// Undoes the `allow_negative` of a freed child, at this tracker and its parents.
     pub(super) fn end_exemption(&self) -> Wakeups {
         let mut wakeups = Wakeups::NotNeeded;
         for level in self.levels() {
             if level.exemptions.fetch_sub(1, Relaxed) == 1 {
-                wakeups |= level.counter.require_wakeups();
+                wakeups |= level.counter.restore_zero_bound();
             }
         }
         wakeups

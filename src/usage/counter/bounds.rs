@@ -92,6 +92,15 @@ impl Counter {
         self.configure(|_| {})
     }
 
+    /// Invalidates the bounds if they were set while the usage was negative, and so let it go below 0 unnoticed
+    /// (invariant 8). Other counters keep their shards. The counter's lock orders this check against `set_bounds`.
+    pub(in crate::usage) fn restore_zero_bound(&self) -> Wakeups {
+        let state = sync::lock(&self.state);
+        let is_dropped = self.low.load(Relaxed) < 0;
+        drop(state);
+        if is_dropped { self.require_wakeups() } else { Wakeups::NotNeeded }
+    }
+
     /// Switches to exact mode, calls `interest` with the exact usage, and publishes the bounds that the returned
     /// `Interest` requires. Returns the exact usage. The caller holds the tracker's lock, and `interest` runs under the
     /// counter's lock as well.

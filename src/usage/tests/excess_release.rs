@@ -159,6 +159,16 @@ fn a_binding_may_count_below_zero_until_its_tracker_is_freed() {
     assert_eq!(broker.decrease(1), Err(messages::EXCESS_RELEASE));
 }
 
+#[test]
+fn freeing_a_deleted_queue_does_not_bring_the_contention_back() {
+    let broker = tracker(1 << 30, None);
+    let queue = tracker(0, Some(&broker));
+    queue.allow_negative();
+    contend(&broker);
+    drop(queue);
+    assert!(broker.is_sharded());
+}
+
 /// The model knows which bytes are really in use. No count may exceed them, and a correct program's counts equal them.
 #[test]
 fn no_mistake_leaves_bytes_counted_and_no_correct_call_fails() {
