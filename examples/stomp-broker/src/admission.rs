@@ -51,7 +51,7 @@ pub async fn publish(session: &Session<'_>, destination: &str, frame: &Frame) ->
             end = watch_paused_send(session, content.len()) => end?,
         }
     }
-    server.broker().accept(arrival)
+    Ok(server.broker().accept(arrival))
 }
 
 async fn admit(

@@ -67,13 +67,6 @@ pub struct Options {
     pub status_interval: u32,
 }
 
-impl Options {
-    /// The last message below `max_ids` can have two keys.
-    pub fn max_keys(&self) -> u64 {
-        self.max_ids.saturating_add(1)
-    }
-}
-
 fn parse_limit(text: &str) -> Result<u64, &'static str> {
     let bytes = parse_size(text)?;
     (1 << 20..=1 << 50).contains(&bytes).then_some(bytes).ok_or("the limit must be from 1MiB to 1024TiB")

@@ -46,11 +46,11 @@ class Limits(BrokerTest):
         self.assertEqual([broker.drain(queue) for queue in (kept, emptied, third)], [[1], [4], [3]])
 
     def test_a_reply_queue_per_request_exhausts_neither_the_queues_nor_their_numbers(self) -> None:
-        """There are more queues than the broker keeps numbers for, so later ones take those of removed ones."""
+        """There are only as many numbers as --max-queues, so later queues take those of removed ones."""
         broker, ids, oldest = self.start_broker("--max-queues", "501"), set[str](), new_queue()
         client = broker.connect().publish(oldest, [0], with_id=True)
         self.assertEqual(broker.drain(oldest), [0])
-        for _ in range(24):
+        for _ in range(4):
             queues = [new_queue() for _ in range(500)]
             for queue in queues:
                 client.write(encode("SUBSCRIBE", {"id": queue, "destination": queue}))
@@ -58,7 +58,7 @@ class Limits(BrokerTest):
             ids.update(client.receive().headers["message-id"] for _ in queues)
             client.write(b"".join(encode("UNSUBSCRIBE", {"id": queue}) for queue in queues))
             client.call("ACK", {"id": 0})  # its receipt waits for the deletes
-        self.assertEqual(len(ids), 12_000, "the number of different IDs")
+        self.assertEqual(len(ids), 2000, "the number of different IDs")
         client.publish(oldest, [0, 1], with_id=True).publish(queues[0], [2])
         broker.kill()
         broker.start()
@@ -159,18 +159,6 @@ class Limits(BrokerTest):
         broker, queue = self.start_broker("--max-ids", "10", "--id-window", "1"), new_queue()
         broker.connect().publish(queue, range(25), with_id=True)
         self.assert_numbers(broker.drain(queue), range(25))
-
-    def test_a_message_with_two_keys_fits_under_the_lowest_max_ids_and_both_survive_a_restart(self) -> None:
-        broker, queue = self.start_broker("--max-ids", "1"), new_queue()
-        client = broker.connect().publish(queue, [0]).subscribe(queue)
-        next_id = int(client.receive().headers["message-id"]) + 1
-        headers: dict[str, object] = {"destination": queue, "deduplication-id": "x"}
-        client.call("SEND", {**headers, "message-id": next_id}, b"1 ")
-        broker.kill()
-        broker.start()
-        for resent in headers, {**headers, "message-id": next_id}:
-            broker.connect().call("SEND", resent, b"1 ")
-        self.assertEqual(broker.drain(queue), [0, 1])
 
     def test_ids_that_outgrow_a_small_disk_limit_do_not_stop_producers(self) -> None:
         broker, queue, count = self.start_broker(disk=MIB), new_queue(), 70_000

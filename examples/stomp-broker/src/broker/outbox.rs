@@ -115,7 +115,6 @@ impl Outbox {
         self.accepted_sends += 1;
     }
 
-    /// A message with two keys is confirmed twice.
     pub fn confirm_write(&mut self, send: u64) {
         self.pending_writes -= usize::from(self.unconfirmed.remove(&send));
     }

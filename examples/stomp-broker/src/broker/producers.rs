@@ -29,15 +29,15 @@ impl Broker {
         disk: Grant,
         budget: Reservation<'static>,
     ) -> Result {
-        let Some(writes) = self.begin_writes(arrival)? else { return Ok(()) };
+        let Some(write) = self.begin_write(arrival)? else { return Ok(()) };
         let (queue, id, new_queue_name) = match self.push(destination, &content) {
             Ok(pushed) => pushed,
-            Err(error) => return self.withdraw(writes).and(Err(error)), // or its retries would wait indefinitely
+            Err(error) => return self.withdraw(write).and(Err(error)), // or its retries would wait indefinitely
         };
         let client = &mut self.clients[arrival.client];
         self.disk.keep(disk, &mut client.holdings)?;
         client.outbox.begin_write();
-        self.writer.insert(Insert { id, content, writes, new_queue_name, queue, _budget: budget });
+        self.writer.insert(Insert { id, content, write, new_queue_name, queue, _budget: budget });
         Ok(())
     }
 
@@ -58,7 +58,7 @@ impl Broker {
 
     pub(super) fn finish_insert(&mut self, insert: Insert) -> Result {
         self.queues.group.committed(insert.queue, insert.id.sequence())?;
-        insert.writes.into_iter().flatten().try_for_each(|write| self.deduplicator.stored(write))?;
+        self.deduplicator.stored(insert.write)?;
         self.take_answers()
     }
 }

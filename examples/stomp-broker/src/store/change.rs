@@ -38,13 +38,10 @@ pub fn disk_size(length: usize) -> u64 {
     length as u64 + 16
 }
 
-/// The deduplicator's writes for one message. Only a message with two keys has the second.
-pub type Writes = [Option<Write>; 2];
-
 pub struct Insert {
     pub id: MessageId,
     pub content: Bytes,
-    pub writes: Writes,
+    pub write: Write,
     /// A queue's name is stored with its first message.
     pub new_queue_name: Option<String>,
     /// The group's ID of the queue, for reporting the commit.

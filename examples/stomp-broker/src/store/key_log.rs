@@ -11,11 +11,22 @@ use crate::Result;
 use crate::options::Options;
 use queuecore::history::{Key, Record};
 use rusqlite::Connection;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// No row is corrected while the clock is below this, as after a boot in 1970. SQLite stores such a time in fewer
 /// bytes, so the update would move the row, and would fail on a full disk.
 const MIN_TIME: i64 = 1 << 47;
+/// This byte follows the keys of a row. Rows of the first version end with their last key.
+const KEY_VERSION: u8 = 2;
+
+/// The keys of one commit.
+pub struct KeyRow {
+    pub records: Vec<Record>,
+    /// What is left of their window.
+    pub remaining: Duration,
+    /// Whether they have the first version's derivation, which `broker::old_keys` describes.
+    pub is_old: bool,
+}
 
 #[derive(Default)]
 pub struct KeyLog {
@@ -30,7 +41,7 @@ pub struct KeyLog {
 impl KeyLog {
     pub fn new(options: &Options) -> KeyLog {
         let window_ns = options.id_window as i64 * 1_000_000_000;
-        KeyLog { window_ns, max_keys: options.max_keys(), ..KeyLog::default() }
+        KeyLog { window_ns, max_keys: options.max_ids, ..KeyLog::default() }
     }
 
     /// Call it in every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
@@ -45,7 +56,8 @@ impl KeyLog {
         let total = saved + keys.len() as u64;
         prepare("DELETE FROM keys WHERE total <= ?")?.execute([total.saturating_sub(self.max_keys)])?;
         self.delete_expired(connection, now, saved, 4)?;
-        prepare("INSERT INTO keys VALUES (?, ?, ?)")?.execute((total, now, keys.as_flattened()))?;
+        let keys = [keys.as_flattened(), &[KEY_VERSION]].concat();
+        prepare("INSERT INTO keys VALUES (?, ?, ?)")?.execute((total, now, keys))?;
         Ok(())
     }
 
@@ -86,7 +98,7 @@ impl KeyLog {
     pub fn load(
         &self,
         connection: &Connection,
-        mut restore: impl FnMut(&[Record]) -> queuecore::Result<()>,
+        mut restore: impl FnMut(KeyRow) -> queuecore::Result<()>,
     ) -> Result {
         let now = wall_clock();
         let (mut times, mut last_expired) = (Vec::new(), 0_u64); // the times of the valid rows, newest first
@@ -102,12 +114,12 @@ impl KeyLog {
         let mut select = connection.prepare("SELECT keys FROM keys WHERE total > ? ORDER BY total")?;
         let mut rows = select.query([last_expired])?;
         while let (Some(row), Some(inserted_at)) = (rows.next()?, times.pop()) {
-            let (keys, _) = row.get_ref(0)?.as_blob()?.as_chunks();
-            restore(&Vec::from_iter(keys.iter().map(|&key| Record {
-                key,
-                inserted_at,
-                ..Record::default()
-            })))?;
+            let (keys, version) = row.get_ref(0)?.as_blob()?.as_chunks();
+            restore(KeyRow {
+                records: keys.iter().map(|&key| Record { key, inserted_at, ..Record::default() }).collect(),
+                remaining: Duration::from_nanos((self.window_ns - (now - inserted_at)) as u64),
+                is_old: version.is_empty(),
+            })?;
         }
         Ok(())
     }

@@ -21,9 +21,10 @@ mod recovery;
 mod sqlite_file;
 mod writer;
 
-pub use change::{Insert, MessageId, Position, Row, Writes, disk_size, memory_size};
+pub use change::{Insert, MessageId, Position, Row, disk_size, memory_size};
 pub use errors::{explain_at_startup, fail_if_corrupt, is_busy, with_io_errors};
 pub use full_store::warn_while_full;
+pub use key_log::KeyRow;
 pub use pages::read_page;
 pub use recount::Lost;
 pub use writer::{Commit, Commits, Writer};
@@ -32,8 +33,7 @@ use crate::options::Options;
 use crate::{Result, log};
 use database::Database;
 use key_log::KeyLog;
-use queuecore::dedup::Write;
-use queuecore::history::{Key, Record};
+use queuecore::history::Key;
 use rusqlite::{Connection, ffi};
 
 const SCHEMA: &str = "
@@ -112,7 +112,7 @@ impl Store {
     }
 
     /// Passes the saved deduplication keys to `restore`, oldest first, one row at a time.
-    pub fn load_keys(&self, restore: impl FnMut(&[Record]) -> queuecore::Result<()>) -> Result {
+    pub fn load_keys(&self, restore: impl FnMut(KeyRow) -> queuecore::Result<()>) -> Result {
         self.keys.load(self.database.connection(), restore)
     }
 
@@ -133,8 +133,8 @@ impl Store {
             // The deletes come first, so that the inserts can reuse their pages.
             self.has_missed_rows |= delete_messages(connection, deletes, &mut totals)? < deletes.len();
             insert_messages(connection, inserts, &mut totals)?;
-            let writes = inserts.iter().flat_map(|insert| &insert.writes).flatten();
-            self.keys.append(connection, &Vec::from_iter(writes.filter_map(Write::key)))?;
+            let keys = Vec::from_iter(inserts.iter().filter_map(|insert| insert.write.key()));
+            self.keys.append(connection, &keys)?;
             let Totals { disk_bytes, last_sequence, position, .. } = totals;
             connection
                 .prepare_cached(

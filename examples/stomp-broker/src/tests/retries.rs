@@ -17,7 +17,7 @@ fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
     let insert = |sequence: u64| Insert {
         id: MessageId::new(0, sequence),
         content: vec![0; sequence as usize].into(),
-        writes: [write([sequence as u8; 16]).unwrap(), None],
+        write: write([sequence as u8; 16]).unwrap().unwrap(),
         new_queue_name: (sequence == 1).then(|| "/queue/a".into()),
         queue,
         _budget: budget.try_acquire_owned(0).unwrap(),
@@ -42,7 +42,7 @@ fn repeated_and_split_commits_apply_each_change_exactly_once() -> Result {
             }
         }
         let (totals, mut keys) = (store.totals()?, Vec::new());
-        store.load_keys(|records| Ok(keys.extend(records.iter().map(|record| u64::from(record.key[0])))))?;
+        store.load_keys(|row| Ok(keys.extend(row.records.iter().map(|record| u64::from(record.key[0])))))?;
         let kept = &rows[end.deletes as usize..];
         assert_eq!(totals.position, end, "seed {seed}");
         assert_eq!(totals.disk_bytes, kept.iter().map(|row| row.disk_bytes).sum::<u64>(), "seed {seed}");
