@@ -6,7 +6,6 @@
 mod admission;
 mod broker;
 mod connection;
-mod ignored_headers;
 mod log;
 mod options;
 mod peer;
@@ -17,6 +16,7 @@ mod stomp;
 mod store;
 #[cfg(test)]
 mod tests;
+mod unsupported;
 
 use clap::Parser;
 use options::Options;

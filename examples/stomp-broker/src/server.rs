@@ -2,7 +2,6 @@
 
 use crate::admission::IdWaiters;
 use crate::broker::{Broker, DiskQuota};
-use crate::ignored_headers::IgnoredHeaders;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::store::{Commits, Store};
@@ -39,7 +38,6 @@ pub struct Server {
     pub connection_slots: Semaphore,
     pub is_accept_failing: AtomicBool,
     pub memory: Shared<Usage>,
-    pub ignored_headers: IgnoredHeaders,
     /// Each connection holds a receiver until it has closed.
     pub stop_reason: watch::Sender<Option<Stop>>,
 }
@@ -59,7 +57,6 @@ impl Server {
             connection_slots: Semaphore::new(options.max_connections as usize),
             is_accept_failing: AtomicBool::new(false),
             memory,
-            ignored_headers: IgnoredHeaders::default(),
             stop_reason: watch::Sender::default(),
             options,
         };

@@ -1,11 +1,11 @@
 //! Turns one client's STOMP frames into calls of the broker.
 
-use crate::broker::{AckMode, ClientId, Signals, SubscriptionName, Verdict};
+use crate::broker::{AckMode, ClientId, Signals, SubscriptionName, Verdict, original_of};
 use crate::peer::Peer;
 use crate::server::Server;
 use crate::stomp::{self, Frame, Version};
 use crate::store::MessageId;
-use crate::{Result, admission};
+use crate::{Result, admission, unsupported};
 use std::num::IntErrorKind;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -60,30 +60,18 @@ impl<'a> Session<'a> {
 
     async fn execute(&mut self, frame: &Frame) -> Result {
         let (server, client) = (self.server, self.client);
+        unsupported::check_headers(frame)?;
         match frame.command.as_str() {
             "CONNECT" | "STOMP" if self.is_connected => Err("the client is already connected".into()),
             "CONNECT" | "STOMP" => self.connect(frame),
             _ if !self.is_connected => Err("the first frame must be CONNECT".into()),
-            command
-                if matches!(command, "BEGIN" | "COMMIT" | "ABORT")
-                    || frame.header("transaction").is_some() =>
-            {
-                Err("transactions are not supported".into())
-            }
+            "BEGIN" | "COMMIT" | "ABORT" => Err("transactions are not supported".into()),
             "SEND" => admission::publish(self, self.destination(frame)?, frame).await,
-            // Ignoring these would consume messages that the client meant to leave in the queue.
-            "SUBSCRIBE" if frame.header("selector").is_some_and(|selector| !selector.is_empty()) => {
-                Err("selectors are not supported".into())
+            "SUBSCRIBE" => {
+                let (name, destination) = (subscription_name(frame)?, self.destination(frame)?);
+                let (mode, prefetch) = (ack_mode(frame)?, prefetch(frame)?);
+                server.broker().subscribe(client, name, destination, mode, prefetch, self.version)
             }
-            "SUBSCRIBE" if frame.header("browser") == Some("true") => Err("browsing is not supported".into()),
-            "SUBSCRIBE" => server.broker().subscribe(
-                client,
-                subscription_name(frame)?,
-                self.destination(frame)?,
-                ack_mode(frame)?,
-                prefetch(frame)?,
-                self.version,
-            ),
             "UNSUBSCRIBE" => server.broker().unsubscribe(client, &subscription_name(frame)?),
             "ACK" => server.broker().answer(client, message_id(frame)?, Verdict::Acknowledge),
             "NACK" if frame.header("requeue").is_some_and(|value| value.eq_ignore_ascii_case("false")) => {
@@ -107,13 +95,21 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Returns the destination of a SEND or SUBSCRIBE, and warns about the requests in it that the broker ignores.
+    /// Returns the destination of a SEND or SUBSCRIBE. It can lock the broker.
     fn destination<'f>(&self, frame: &'f Frame) -> Result<&'f str> {
         let destination = name(frame, "destination")?;
         if destination.strip_prefix("/queue/").is_none_or(str::is_empty) {
             return Err("a destination must have the form /queue/NAME".into());
         }
-        self.server.ignored_headers.warn_about(frame, destination);
+        // The store may have a queue with such a name. Consumers can still drain it, and put its jobs back for a retry.
+        let is_draining = |number| {
+            frame.command == "SUBSCRIBE" || original_of(frame).is_some_and(|id| id.queue_number() == number)
+        };
+        if let Err(error) = unsupported::check_destination(destination)
+            && !self.server.broker().queue_number(destination).is_some_and(is_draining)
+        {
+            return Err(error);
+        }
         Ok(destination)
     }
 }

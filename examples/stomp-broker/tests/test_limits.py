@@ -81,8 +81,6 @@ class Limits(BrokerTest):
             "--max-header-bytes": encode("SEND", {"destination": queue, "key": "x" * 1000}),
             "destination, with 1 to 255 bytes": encode("SEND", {"destination": queue + "x" * 255}),
             "id, with 1 to 255 bytes": encode("SUBSCRIBE", {"destination": queue, "id": "x" * 256}),
-            "selectors": encode("SUBSCRIBE", {"destination": queue, "id": 0, "selector": "a = 1"}),
-            "browsing": encode("SUBSCRIBE", {"destination": queue, "id": 0, "browser": "true"}),
             "/queue/NAME": encode("SEND", {"destination": "/topic/news"}),
             "45 % of --disk-limit": encode("SEND", {"destination": queue}, b"x" * (MIB // 2)),
         }

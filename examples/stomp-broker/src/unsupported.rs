@@ -1,0 +1,68 @@
+//! Refuses requests for features of other brokers, because confirming one and ignoring it would give a wrong result.
+
+use crate::Result;
+use crate::stomp::Frame;
+
+pub fn check_headers(frame: &Frame) -> Result {
+    for (name, _) in &frame.headers {
+        let value = frame.header(name).unwrap_or_default().trim_ascii(); // only the first of its name counts
+        if !value.is_empty()
+            && let Some(feature) = requested_feature(&frame.command, name, value)
+        {
+            return Err(
+                format!("the header {name} asks for {feature}, which this broker does not support").into()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Other brokers take `>` and `#` as wildcards only if they are a whole segment of the name.
+pub fn check_destination(destination: &str) -> Result {
+    let feature = if destination.contains(',') {
+        "composite"
+    } else if destination.contains('*') || destination.split(['/', '.']).any(|part| matches!(part, ">" | "#"))
+    {
+        "wildcard"
+    } else {
+        return Ok(());
+    };
+    Err(format!("{feature} destinations are not supported; name one queue").into())
+}
+
+/// Knows the headers of ActiveMQ, Artemis and RabbitMQ. Some clients send them with values that ask for nothing.
+fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static str> {
+    let is_on = !value.eq_ignore_ascii_case("false") && !value.parse().is_ok_and(|number: f64| number <= 0.0);
+    Some(match (command, name) {
+        (_, "transaction") => "transactions",
+
+        ("SEND", "expires") if is_on => "expiry",
+        ("SEND", "expiration") => "expiry", // in RabbitMQ, 0 expires a message that no consumer is waiting for
+        ("SEND", "x-delay" | "_AMQ_SCHED_DELIVERY") if is_on => "scheduled delivery",
+        ("SEND", _) if is_on && name.starts_with("AMQ_SCHEDULED_") => "scheduled delivery",
+        ("SEND", "priority") if matches!(value.parse(), Ok(1..=3 | 5..=u8::MAX)) => "priorities", // JMS defaults to 4
+        ("SEND", "reply-to") if value.starts_with("/temp-") => "a temporary destination",
+        ("SEND", "JMSXGroupID" | "_AMQ_GROUP_ID") => "message groups",
+        ("SEND", "_AMQ_LVQ_NAME") => "a last-value queue",
+        ("SEND", "_AMQ_DUPL_ID" | "x-deduplication-header") => "deduplication without a deduplication-id",
+
+        ("SUBSCRIBE", "selector") => "selectors",
+        ("SUBSCRIBE", "browser") if is_on => "browsing",
+        ("SUBSCRIBE", "activemq.exclusive" | "exclusive") if is_on => "an exclusive consumer",
+        ("SUBSCRIBE", "activemq.priority" | "x-priority") if is_on => "consumer priorities",
+        ("SUBSCRIBE", "auto-delete") if is_on => "a temporary destination",
+
+        // These describe the queue, which either command can create.
+        ("SEND" | "SUBSCRIBE", _) => match name {
+            "x-message-ttl" | "x-expires" => "expiry",
+            "x-max-length" | "x-max-length-bytes" => "a length limit",
+            "x-dead-letter-exchange" | "x-dead-letter-routing-key" => "a dead-letter queue",
+            "x-max-priority" if is_on => "priorities",
+            "x-single-active-consumer" if is_on => "an exclusive consumer",
+            "x-queue-type" if value == "stream" => "a stream",
+            "destination-type" | "subscription-type" if value == "MULTICAST" => "topics",
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
