@@ -99,6 +99,16 @@ class Restarts(BrokerTest):
         broker.start()
         self.assert_numbers(broker.drain(queue), range(600, 1000))
 
+    def test_a_message_that_may_have_been_delivered_before_a_restart_is_flagged(self) -> None:
+        broker = self.start_broker()
+        for shut_down in broker.kill, broker.stop:
+            queue = new_queue()
+            self.assertNotIn("redelivered", broker.connect().publish(queue, [0]).subscribe(queue).receive().headers)
+            shut_down()
+            broker.start()
+            consumer = broker.connect().publish(queue, [1]).subscribe(queue)
+            self.assertEqual([consumer.receive().headers.get("redelivered") for _ in range(2)], ["true", None])
+
     def test_message_ids_are_not_reused_after_a_restart_with_an_empty_queue(self) -> None:
         broker, queue = self.start_broker(), new_queue()
         ids: list[str] = []

@@ -106,7 +106,7 @@ fn copy_to_outbox(
             SubscriptionName::Destination(_) => None,
         },
         id: row.id.0,
-        is_redelivered: message.redeliveries > 0,
+        is_redelivered: message.redeliveries > 0 || message.sequence <= queue.last_recovered,
         content: message.body,
     };
     frame.encode(&mut output.bytes, subscription.version);
