@@ -5,19 +5,18 @@
 
 use crate::Result;
 use crate::broker::{Arrival, Grant};
-use crate::connection::READ_BYTES;
 use crate::server::Server;
 use crate::session::Session;
 use crate::stomp::{self, Frame, Version};
 use crate::store::{Insert, disk_size, memory_size};
+use crate::transit::Part;
+use std::future::pending;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::sleep;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// Paused connections may use as much memory as `--memory-limit`, or this if it is more, before they are probed.
-const MIN_PAUSED_BYTES: u64 = 8 << 20;
 
 /// The SENDs that wait at `--max-ids`.
 #[derive(Default)]
@@ -40,15 +39,15 @@ impl IdWaiters {
 }
 
 /// Returns when the message is on its way to the store, or has turned out to be a copy of one that is.
-pub async fn publish(session: &Session<'_>, destination: &str, frame: &Frame) -> Result {
+pub async fn publish(session: &Session<'_>, destination: &str, frame: &Frame, parts: &[Part]) -> Result {
     let Session { server, client, .. } = *session;
     let mut arrival = server.broker().arrive(client, destination, frame)?;
     if !arrival.is_copy {
         let content = stomp::Content::of(frame);
         tokio::select! {
             biased;
-            end = admit(session, &mut arrival, destination, &content) => end?,
-            end = watch_paused_send(session, content.len()) => end?,
+            end = admit(session, &mut arrival, destination, &content, parts) => end?,
+            end = watch_paused_send(session) => end?,
         }
     }
     Ok(server.broker().accept(arrival))
@@ -59,35 +58,49 @@ async fn admit(
     arrival: &mut Arrival,
     destination: &str,
     content: &stomp::Content<'_>,
+    parts: &[Part],
 ) -> Result {
     let server = session.server;
     loop {
-        if arrival.has_id {
-            wait_for_id_room(server).await?;
+        let mut turn = if arrival.has_id { wait_for_id_room(server).await? } else { None };
+        let grants = async {
+            // The quota comes first, so that a full disk does not tie up the budget.
+            let disk = admit_to_disk(session, disk_size(content.len())).await?;
+            let bytes = memory_size(content.len()) + size_of::<Insert>();
+            Result::Ok((disk, server.write_budget.admit_owned(bytes as u64).await?))
+        };
+        // A SEND that has to wait here gives up its turn. Otherwise, it keeps the turn while its parts are loaded, or
+        // small messages would always take the room first.
+        let (disk, budget) = tokio::select! {
+            biased;
+            grants = grants => grants?,
+            never = async { turn = None; pending().await } => never,
+        };
+        let mut loaded = Vec::new();
+        for part in parts {
+            loaded.push(part.load().await?);
         }
-        // The quota comes first, so that a full disk does not tie up the budget.
-        let disk = admit_to_disk(session, disk_size(content.len())).await?;
-        let bytes = memory_size(content.len()) + size_of::<Insert>();
-        let budget = server.write_budget.admit_owned(bytes as u64).await?;
         // Others may have taken the room meanwhile. If so, release the quota and the budget, which messages without IDs
         // can use. Reserving the room instead could block the worker that has to free the quota.
         let mut broker = server.broker();
         if !arrival.has_id || broker.check_id_room() {
-            return broker.publish(arrival, destination, content.to_bytes(), disk, budget);
+            return broker.publish(arrival, destination, content.to_bytes(&loaded), disk, budget);
         }
     }
 }
 
-async fn wait_for_id_room(server: &Server) -> Result {
+/// If it has had to wait, later SENDs with IDs keep waiting until the result is dropped.
+async fn wait_for_id_room(server: &Server) -> Result<Option<(watch::Receiver<()>, MutexGuard<'_, ()>)>> {
     let waiters = &server.id_waiters;
-    if waiters.count() > 0 || !server.broker().check_id_room() {
-        let mut ticks = waiters.ticks.subscribe();
-        let _turn = waiters.turn.lock().await;
-        while !server.broker().check_id_room() {
-            ticks.changed().await?;
-        }
+    if waiters.count() == 0 && server.broker().check_id_room() {
+        return Ok(None);
     }
-    Ok(())
+    let mut ticks = waiters.ticks.subscribe();
+    let turn = waiters.turn.lock().await;
+    while !server.broker().check_id_room() {
+        ticks.changed().await?;
+    }
+    Ok(Some((ticks, turn)))
 }
 
 /// A client that holds unacknowledged messages must not wait for the quota, because the ACKs that would free it may be
@@ -113,8 +126,8 @@ async fn admit_to_disk(session: &Session<'_>, bytes: u64) -> Result<Grant> {
 ///
 /// It also looks for a client that has left. While we do not read, only a failing write reveals that. But such a probe
 /// resets the connection, and loses the rest of what the client has sent. So we probe only a client whose subscriptions
-/// would keep messages from other consumers, or if the paused connections use up the sockets or the memory.
-async fn watch_paused_send(session: &Session<'_>, frame_bytes: usize) -> Result {
+/// would keep messages from other consumers, or if the paused connections use up the sockets.
+async fn watch_paused_send(session: &Session<'_>) -> Result {
     let Session { server, client, .. } = *session;
     loop {
         sleep(PROBE_INTERVAL).await;
@@ -122,10 +135,7 @@ async fn watch_paused_send(session: &Session<'_>, frame_bytes: usize) -> Result 
         if broker.is_arrival_confirmed(client) {
             return Ok(());
         }
-        let paused = server.paused_producers();
-        let is_crowded = (paused * (frame_bytes + READ_BYTES)) as u64
-            > server.options.memory_limit.max(MIN_PAUSED_BYTES)
-            || paused > server.connection_slots.available_permits()
+        let is_crowded = server.paused_producers() > server.connection_slots.available_permits()
             || server.is_accept_failing.load(Ordering::Relaxed);
         if is_crowded {
             broker.crowding.warn(format_args!(

@@ -16,6 +16,7 @@ mod stomp;
 mod store;
 #[cfg(test)]
 mod tests;
+mod transit;
 mod unsupported;
 
 use clap::Parser;
@@ -37,7 +38,7 @@ use tokio::time::sleep;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-// One thread serves all connections. The writer and the read pool have their own.
+// One thread serves all connections. The writer, the read pool and the spill file have their own.
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     if let Err(error) = run(Options::parse()).await {

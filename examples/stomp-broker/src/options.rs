@@ -20,7 +20,7 @@ pub struct Options {
     #[arg(long, value_name = "DIRECTORY", default_value = "stomp-broker-data")]
     pub data: PathBuf,
 
-    /// The memory for cached and unacknowledged messages. The process can use about twice as much
+    /// The memory for cached and unacknowledged messages. The process can use about twice as much, and large frames in transit as much again
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_limit)]
     pub memory_limit: u64,
 
@@ -58,7 +58,7 @@ pub struct Options {
     #[arg(long, value_name = "MILLISECONDS", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
     pub read_timeout: u32,
 
-    /// How long a client's machine may be unreachable before its connection is closed
+    /// How long a client's machine may be unreachable, or a large frame may stall, before its connection is closed
     #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = value_parser!(u64).range(2..=36_000))]
     pub unreachable_timeout: u64,
 

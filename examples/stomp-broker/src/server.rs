@@ -5,6 +5,7 @@ use crate::broker::{Broker, DiskQuota};
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::store::{Commits, Store};
+use crate::transit::Transit;
 use crate::{Result, connection, log};
 use queuecore::usage::{self, Usage};
 use queuecore::{Heap, Shared};
@@ -34,6 +35,7 @@ pub struct Server {
     /// Counts unfinished writes. It is not a child of the memory tracker, so hung consumers cannot block producers.
     pub write_budget: Shared<Usage>,
     pub disk: DiskQuota,
+    pub transit: Transit,
     pub id_waiters: IdWaiters,
     pub connection_slots: Semaphore,
     pub is_accept_failing: AtomicBool,
@@ -53,6 +55,7 @@ impl Server {
             broker: Mutex::new(broker),
             write_budget: tracker((options.memory_limit / 4).min(4 << 20))?,
             disk,
+            transit: Transit::new(&options)?,
             id_waiters: IdWaiters::default(),
             connection_slots: Semaphore::new(options.max_connections as usize),
             is_accept_failing: AtomicBool::new(false),
@@ -79,7 +82,7 @@ impl Server {
         let mut timer = interval(Duration::from_millis(10));
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let ready = self.broker().serve_queues()?; // serves a few, and returns the group's `ready()` future
+            let ready = self.broker().serve_queues()?; // serves a few, and returns a future for the next call
             tokio::select! {
                 () = ready => {}
                 () = due_signal.notified() => {} // a consumer has new credit

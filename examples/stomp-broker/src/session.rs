@@ -5,6 +5,7 @@ use crate::peer::Peer;
 use crate::server::Server;
 use crate::stomp::{self, Frame, Version};
 use crate::store::MessageId;
+use crate::transit::Part;
 use crate::{Result, admission, unsupported};
 use std::num::IntErrorKind;
 use std::ops::ControlFlow;
@@ -39,13 +40,13 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Breaks with the last frame to send if the connection has to close.
+    /// Breaks with the last frame to send if the connection has to close. `parts` were detached from its body.
     ///
     /// Cancelling this drops a paused SEND. It cannot separate a message from its receipt, because nothing is awaited
     /// between the two.
-    pub async fn handle(&mut self, frame: &Frame) -> ControlFlow<Vec<u8>> {
+    pub async fn handle(&mut self, frame: &Frame, parts: &[Part]) -> ControlFlow<Vec<u8>> {
         let receipt = frame.header("receipt");
-        if let Err(error) = self.execute(frame).await {
+        if let Err(error) = self.execute(frame, parts).await {
             return ControlFlow::Break(stomp::error(self.version, error, receipt));
         }
         let reply = receipt.map(|id| stomp::receipt(self.version, id));
@@ -58,7 +59,7 @@ impl<'a> Session<'a> {
         ControlFlow::Continue(())
     }
 
-    async fn execute(&mut self, frame: &Frame) -> Result {
+    async fn execute(&mut self, frame: &Frame, parts: &[Part]) -> Result {
         let (server, client) = (self.server, self.client);
         unsupported::check_headers(frame)?;
         match frame.command.as_str() {
@@ -66,7 +67,7 @@ impl<'a> Session<'a> {
             "CONNECT" | "STOMP" => self.connect(frame),
             _ if !self.is_connected => Err("the first frame must be CONNECT".into()),
             "BEGIN" | "COMMIT" | "ABORT" => Err("transactions are not supported".into()),
-            "SEND" => admission::publish(self, self.destination(frame)?, frame).await,
+            "SEND" => admission::publish(self, self.destination(frame)?, frame, parts).await,
             "SUBSCRIBE" => {
                 let (name, destination) = (subscription_name(frame)?, self.destination(frame)?);
                 let (mode, prefetch) = (ack_mode(frame)?, prefetch(frame)?);

@@ -230,6 +230,19 @@ class BrokerTest(unittest.TestCase):
         broker.start()
         return broker
 
+    def start_on_small_disk(self, disk: int = 40 * MIB) -> Broker:
+        """Mounts 16 MiB over the data directory, in a private namespace that disappears with the test."""
+        broker = self.new_broker(disk=disk)
+        script = 'mount -t tmpfs -o size=16m disk "$0" && echo mounted && exec cat'
+        command = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, str(broker.data)]
+        holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.addCleanup(holder.communicate)
+        if not (holder.stdout and holder.stdout.readline()):
+            self.skipTest("this machine does not allow user namespaces")
+        broker.launcher = ["nsenter", "--target", str(holder.pid), "--user", "--mount", "--preserve-credentials"]
+        broker.start()
+        return broker
+
     def fill(self, broker: Broker, queue: str, size: int) -> tuple[Client, int]:
         """Publishes until the store is full. Returns the producer and the number of confirmed messages.
 

@@ -73,5 +73,6 @@ class Log(BrokerTest):
         os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
         broker.launcher = ["sh", "-c", f'exec "$@" 2>/proc/{os.getpid()}/fd/{writer}', "sh"]
         broker.start()
-        broker.connect().call("SEND", {"destination": new_queue(), "expires": 1})
+        client = broker.connect().publish(queue := new_queue(), [0]).subscribe(queue)
+        client.call("NACK", {"id": client.receive().headers["ack"], "requeue": "false"})  # which is logged
         broker.stop()

@@ -224,19 +224,6 @@ class Writes(BrokerTest):
 
 
 class FullDisk(BrokerTest):
-    def start_on_small_disk(self) -> Broker:
-        """Mounts 16 MiB over the data directory, in a private namespace that disappears with the test."""
-        broker = self.new_broker(disk=40 * MIB)
-        script = 'mount -t tmpfs -o size=16m disk "$0" && echo mounted && exec cat'
-        command = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, str(broker.data)]
-        holder = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.addCleanup(holder.communicate)
-        if not (holder.stdout and holder.stdout.readline()):
-            self.skipTest("this machine does not allow user namespaces")
-        broker.launcher = ["nsenter", "--target", str(holder.pid), "--user", "--mount", "--preserve-credentials"]
-        broker.start()
-        return broker
-
     def test_a_full_disk_can_be_drained_even_if_something_else_takes_the_rest_during_a_restart(self) -> None:
         for stop in Broker.kill, Broker.stop:
             with self.subTest(stop.__name__):

@@ -75,7 +75,7 @@ class Headers(ProtocolTest):
         self.broker.start()
         message = self.broker.connect(version=receiver).subscribe(queue).receive()
         self.assertEqual(message.body, b"body")
-        ours = "destination", "subscription", "message-id", "ack", "content-length"
+        ours = "destination", "subscription", "message-id", "ack", "content-length", "redelivered"
         return {name: value for name, value in message.headers.items() if name not in ours}
 
     def test_colons_backslashes_and_spaces_survive_between_all_versions(self) -> None:

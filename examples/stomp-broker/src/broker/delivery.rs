@@ -5,10 +5,12 @@ use super::clients::Clients;
 use super::queues::Queue;
 use super::subscriptions::{AckMode, Subscription, SubscriptionName, Subscriptions};
 use crate::store::{MessageId, Row, disk_size, fail_if_corrupt};
+use crate::transit::PART_BYTES;
 use crate::{Result, stomp};
 use bytes::Bytes;
-use queuecore::Error;
 use queuecore::owning::{MessageRef, PullError, QueueId};
+use queuecore::usage::Usage;
+use queuecore::{Error, Shared};
 use std::sync::Arc;
 use tokio::sync::Notify;
 
@@ -22,20 +24,26 @@ impl Broker {
         self.queues.due_signal.clone()
     }
 
-    /// Serves some of the due queues. The future completes when the group has more to do.
+    /// Serves some of the due queues. The future completes when there is more to do.
     pub fn serve_queues(&mut self) -> Result<impl Future<Output = ()> + use<>> {
         for _ in 0..MAX_TURNS {
             let Some(queue) = self.queues.group.next_ready() else { break };
             self.queues.make_due(queue)?;
         }
-        for queue in self.queues.take_due(MAX_TURNS)? {
+        for _ in 0..MAX_TURNS {
+            if self.large_copies.is_full() {
+                break;
+            }
+            let Some(queue) = self.queues.next_due() else { break };
             self.serve(queue)?;
         }
-        Ok(self.queues.group.ready())
+        let (is_due, room, ready) =
+            (self.queues.has_due(), self.large_copies.admit_owned(0), self.queues.group.ready());
+        Ok(async move { if is_due { drop(room.await) } else { ready.await } })
     }
 
     fn serve(&mut self, id: QueueId) -> Result {
-        let Broker { queues, clients, subscriptions, .. } = self;
+        let Broker { queues, clients, subscriptions, large_copies, .. } = self;
         let queue = queues.group.store_mut(id)?;
         if !self.pending_deletes.admit(id, &mut queue.deletes) || !find_taker(queue, subscriptions, clients) {
             return Ok(());
@@ -61,8 +69,12 @@ impl Broker {
             && let Some(mut delivery) = deliveries.next()
         {
             let (message, queue) = delivery.message_and_store();
-            copy_to_outbox(&message, queue, subscriptions, clients)?;
+            copy_to_outbox(&message, queue, subscriptions, clients, large_copies)?;
             delivery.sent()?; // the group drops its body when memory is short
+            if large_copies.is_full() {
+                drop(deliveries);
+                return self.queues.make_due(id);
+            }
         }
         Ok(())
     }
@@ -90,6 +102,7 @@ fn copy_to_outbox(
     queue: &mut Queue,
     subscriptions: &mut Subscriptions,
     clients: &mut Clients,
+    large_copies: &Shared<Usage>,
 ) -> Result {
     let taker = queue.turns.pop_front().ok_or("no subscription has credit")?;
     queue.turns.push_back(taker);
@@ -110,6 +123,10 @@ fn copy_to_outbox(
         content: message.body,
     };
     frame.encode(&mut output.bytes, subscription.version);
+    if message.body.len() > PART_BYTES {
+        large_copies.increase(message.body.len() as u64)?;
+        output.large_copies.push(large_copies.adopt(message.body.len() as u64)?.into_owned());
+    }
     if subscription.mode == AckMode::Auto {
         output.auto_acks.push((taker, row.id));
     } else {

@@ -3,6 +3,7 @@
 
 use super::subscriptions::SubscriptionId;
 use crate::store::MessageId;
+use queuecore::usage::Reservation;
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::sync::Arc;
@@ -29,6 +30,8 @@ pub struct Output {
     pub bytes: Vec<u8>,
     /// The messages to acknowledge once the write has completed.
     pub auto_acks: Vec<(SubscriptionId, MessageId)>,
+    /// Counts the large messages in `bytes` until the connection has written them or moved them to `transit`.
+    pub large_copies: Vec<Reservation<'static>>,
     pub is_last: bool,
     reply_bytes: usize,
 }
@@ -52,9 +55,8 @@ pub struct Outbox {
     pub signals: Arc<Signals>,
     output: Output,
     held_replies: VecDeque<Reply>,
-    /// The size of the socket write in progress.
-    writing_bytes: usize,
-    /// Includes the replies in `output` and in that write.
+    is_writing: bool,
+    /// Includes the replies in `output` and in the socket write in progress.
     unsent_reply_bytes: usize,
     /// Also the number of the SEND that is arriving. No reply waits for that one, so an ERROR can follow if it fails.
     accepted_sends: u64,
@@ -74,12 +76,12 @@ impl Outbox {
     }
 
     pub fn take(&mut self) -> Output {
-        self.writing_bytes = self.output.bytes.len();
+        self.is_writing = true;
         mem::take(&mut self.output)
     }
 
     pub fn finish_write(&mut self, written: &Output) {
-        self.writing_bytes = 0;
+        self.is_writing = false;
         self.unsent_reply_bytes -= written.reply_bytes;
         self.signals.has_fewer_replies.notify_one();
     }
@@ -88,8 +90,9 @@ impl Outbox {
         self.output.bytes.is_empty()
     }
 
+    /// No message may wait behind a write, because it would keep its share of `large_copies` for as long as that stalls.
     pub fn is_full(&self) -> bool {
-        self.writing_bytes + self.output.bytes.len() >= MAX_OUTPUT_BYTES
+        self.is_writing || self.output.bytes.len() >= MAX_OUTPUT_BYTES
     }
 
     pub fn has_many_replies(&self) -> bool {

@@ -13,10 +13,13 @@ use queuecore::usage::Reservation;
 use std::mem;
 
 impl Broker {
+    pub fn holds_messages(&self, client: ClientId) -> bool {
+        !self.clients[client].held.is_empty()
+    }
+
     /// Returns `None` if the client holds no unacknowledged message, and so can safely wait for the disk quota.
     pub fn take_headroom(&self, client: ClientId, bytes: u64) -> Option<Result<Grant>> {
-        let client = &self.clients[client];
-        (!client.held.is_empty()).then(|| self.disk.take_headroom(bytes, &client.holdings))
+        self.holds_messages(client).then(|| self.disk.take_headroom(bytes, &self.clients[client].holdings))
     }
 
     /// Submits the message's write, unless it has become a copy. If it has an ID, call `check_id_room` first, under the

@@ -55,6 +55,17 @@ impl Decoder {
         }
     }
 
+    /// Call it after `decode` has returned `None`. If `SIZE` bytes of a body are waiting in `input`, it removes and
+    /// returns them, so that the caller decides where a large body is kept.
+    pub fn detach_part<const SIZE: usize>(&mut self, input: &mut BytesMut) -> Option<Box<[u8; SIZE]>> {
+        let (part, rest) = input.split_first_chunk().filter(|_| matches!(self.state, State::Body { .. }))?;
+        let part = Box::new(*part);
+        *input = BytesMut::from(rest);
+        self.frame.detached_bytes += SIZE;
+        self.searched = self.searched.saturating_sub(SIZE);
+        Some(part)
+    }
+
     /// What has been parsed of the current frame, or of the one that was refused.
     pub fn partial_frame(&self) -> &Frame {
         &self.frame
@@ -96,19 +107,18 @@ impl Decoder {
     }
 
     fn take_body(&mut self, input: &mut BytesMut, content_length: Option<usize>) -> Result<Option<Frame>> {
-        let length = content_length.unwrap_or_else(|| self.search(input, |byte| byte == 0));
-        if length > MAX_BODY_BYTES {
+        let detached = self.frame.detached_bytes;
+        let total = content_length.unwrap_or_else(|| detached + self.search(input, |byte| byte == 0));
+        if total > MAX_BODY_BYTES {
             return Err("the body is larger than 1 MiB");
         }
+        let length = total - detached;
         match input.get(length) {
-            None => {
-                input.reserve(length + 1 - input.len()); // in one step, if the length is known
-                Ok(None)
-            }
+            None => Ok(None),
             Some(0) => {
                 self.frame.body = input.split_to(length).freeze();
                 input.advance(1);
-                if length > LARGE_BODY_BYTES {
+                if total > LARGE_BODY_BYTES {
                     *input = BytesMut::from(&input[..]); // or the rest would keep the body's buffer alive
                 }
                 Ok(Some(mem::replace(self, Decoder::new(self.max_head_bytes)).frame))

@@ -28,7 +28,7 @@ pub fn error(version: Version, message: impl Display, receipt: Option<&str>) -> 
 /// form, with `content-length` as their last header.
 pub struct Content<'a> {
     headers: Vec<u8>,
-    body: &'a [u8],
+    send: &'a Frame,
 }
 
 impl<'a> Content<'a> {
@@ -37,16 +37,22 @@ impl<'a> Content<'a> {
         for (name, value) in send.headers.iter().filter(|header| !RESERVED.contains(&header.0.as_str())) {
             put_header(&mut headers, Version::V1_2, name, value);
         }
-        put_header(&mut headers, Version::V1_2, "content-length", &send.body.len().to_string());
-        Content { headers, body: &send.body }
+        let length = send.detached_bytes + send.body.len();
+        put_header(&mut headers, Version::V1_2, "content-length", &length.to_string());
+        Content { headers, send }
     }
 
     pub fn len(&self) -> usize {
-        self.headers.len() + self.body.len() + 2
+        self.headers.len() + self.send.detached_bytes + self.send.body.len() + 2
     }
 
-    pub fn to_bytes(&self) -> Bytes {
-        [&self.headers, &b"\n"[..], self.body, b"\0"].concat().into()
+    /// Takes the parts that were detached from the body.
+    pub fn to_bytes(&self, parts: &[Bytes]) -> Bytes {
+        let mut bytes = Vec::with_capacity(self.len());
+        let body = parts.iter().chain([&self.send.body]).map(|part| &part[..]);
+        [&self.headers[..], b"\n"].into_iter().chain(body).for_each(|piece| bytes.extend_from_slice(piece));
+        bytes.push(0);
+        bytes.into()
     }
 }
 

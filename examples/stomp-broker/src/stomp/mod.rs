@@ -35,6 +35,8 @@ pub struct Frame {
     pub version: Version,
     pub command: String,
     pub headers: Vec<(String, String)>,
+    /// The body continues after this many bytes, which `Decoder::detach_part` has returned.
+    pub detached_bytes: usize,
     pub body: bytes::Bytes,
 }
 

@@ -5,21 +5,29 @@ use bytes::BytesMut;
 
 const MAX_HEAD_BYTES: usize = 300;
 
-/// Returns the frames, and the error that has ended the stream.
+/// Returns the frames, and the error that has ended the stream. It detaches parts of the bodies, and joins them again.
 fn decode<'a>(
     pieces: impl Iterator<Item = &'a [u8]>,
     max_head_bytes: usize,
     version: Version,
 ) -> (Vec<Frame>, Option<&'static str>) {
     let (mut decoder, mut input, mut frames) = (Decoder::new(max_head_bytes), BytesMut::new(), Vec::new());
+    let mut body = Vec::new();
     for piece in pieces {
         input.extend_from_slice(piece);
         loop {
             match decoder.decode(&mut input, version) {
-                Ok(Some(frame)) => frames.push(frame),
+                Ok(Some(frame)) => {
+                    assert_eq!(frame.detached_bytes, body.len());
+                    body.extend_from_slice(&frame.body);
+                    frames.push(Frame { detached_bytes: 0, body: std::mem::take(&mut body).into(), ..frame });
+                }
                 Ok(None) => break,
                 Err(error) => return (frames, Some(error)),
             }
+        }
+        while let Some(part) = decoder.detach_part::<3>(&mut input) {
+            body.extend(*part);
         }
     }
     (frames, None)
@@ -57,7 +65,7 @@ fn parse_headers(head: &str, version: Version) -> Vec<(String, String)> {
 
 fn check_delivery(send: &Frame, version: Version) {
     let (content, mut output) = (Content::of(send), Vec::new());
-    let bytes = content.to_bytes();
+    let bytes = content.to_bytes(&[]);
     assert_eq!(content.len(), bytes.len());
     Message {
         destination: "/queue/a:b",
@@ -120,7 +128,7 @@ mod seeded {
             stream.extend(line.bytes().chain(if random.one_in(3) { "\r\n" } else { "\n" }.bytes()));
         }
         stream.extend(body.iter().chain(&[0]));
-        Frame { version: V1_2, command: "SEND".into(), headers, body: body.into() }
+        Frame { version: V1_2, command: "SEND".into(), headers, detached_bytes: 0, body: body.into() }
     }
 
     #[test]
