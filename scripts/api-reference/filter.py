@@ -2,7 +2,8 @@
 """filter.py HEADER: Doxygen's input filter. Prints a public header without its internals, and with Doxygen comments.
 
 The headers use plain `//` comments, which Doxygen ignores, and plain text, parts of which it would interpret as markup.
-The filter relies on the headers' consistent indentation instead of parsing C++. check.py verifies the result.
+The filter relies on the headers' consistent indentation instead of parsing C++. tests/docs/check_api_reference.py
+verifies the result.
 """
 
 import re
