@@ -15,7 +15,7 @@ find_package(nlohmann_json REQUIRED)
 
 set(measured history/incident.cpp usage/incident.cpp usage/at_limit.cpp cursor/incident.cpp cursor/many_queues.cpp
     cursor/database.cpp)
-set(others options.cpp main.cpp progress.cpp arguments/near_miss.cpp arguments/numbers.cpp arguments/split_values.cpp
+set(others options.cpp main.cpp progress.cpp
     output/file.cpp output/json.cpp output/chart.cpp output/page.cpp output/terminal.cpp output/text.cpp
     conclusions.cpp summary.cpp usage/disturbance.cpp usage/rounds.cpp)
 # Optimising the two large libraries would take longer than the demo runs.

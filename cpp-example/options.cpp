@@ -1,70 +1,62 @@
 #include "options.hpp"
 
-#include "arguments/near_miss.hpp"
-#include "arguments/numbers.hpp"
-#include "arguments/split_values.hpp"
 #include "output/text.hpp"
 
 #include <CLI/CLI.hpp>
 #include <queuecore.h>
 
-#include <algorithm>
-#include <filesystem>
-#include <iomanip>
-#include <iostream>
-#include <limits>
+#include <map>
+#include <regex>
 #include <set>
-#include <sstream>
 
 #include <unistd.h>
 
 namespace {
 
-// A kind of value, and what an error says about it.
-struct Kind {
-    std::optional<double> (*read)(const std::string&);
-    const char* type_name;
-    const char* examples;
-    const char* unit;
-};
+const std::string the_incidents = "The incidents are history, usage and cursor.";
 
-const Kind a_count{read_count, "COUNT", "a whole number such as 500, 80k or 1.5M", ""};
-const Kind a_list{read_count, "LIST", a_count.examples, ""};
-const Kind a_size{read_bytes, "SIZE", "a size such as 512, 10kB or 1.5GiB", " bytes"};
-const Kind a_time{read_seconds, "TIME", "a time such as 0.5, 100ms, 30s, 5m or 1h", " seconds"};
-
-// Replaces the text by a plain number, which CLI11 then stores.
-CLI::Validator between(double least, double most, const Kind& kind = a_count) {
-    const auto convert = [=](std::string& text) {
-        const std::optional<double> value = kind.read(text);
-        if (!value) return "\"" + text + "\" is not " + kind.examples;
-        if (*value < least || *value > most) {
-            return "\"" + text + "\" is outside the range " + short_decimal(least) + " to " + short_decimal(most) + kind.unit;
-        }
-        std::ostringstream plain;
-        plain << std::setprecision(std::numeric_limits<double>::digits10) << *value;
-        text = plain.str();
-        return std::string();
+CLI::Validator matches(const char* pattern, const std::string& expected) {
+    const auto check = [=](const std::string& text) {
+        return std::regex_match(text, std::regex(pattern)) ? "" : "\"" + text + "\" is not " + expected;
     };
-    return {convert, ""};
+    return {check, ""};
+}
+
+// CLI11 alone would read "010" as octal, "MiB" as 1 MiB, and a negative number modulo 2^64.
+constexpr const char* whole_number = "(0|[1-9][0-9]*) ?[a-zA-Z]*";
+// After applying a unit to a double, CLI11 keeps only six digits. Its range check accepts "nan".
+constexpr const char* time_span = R"([0-9]+(\.[0-9]+)?|[0-9]{1,6} ?[a-zA-Z]+)";
+
+// Checks the syntax, applies the unit, and checks the range. CLI11 runs the last transform first.
+template <typename Number>
+CLI::Option* add_number(CLI::App& command, const std::string& name, Number& number, const std::string& help, const CLI::Validator& syntax,
+                        const CLI::Validator& units, const CLI::Validator& range) {
+    return command.add_option(name, number, help)->transform(units.description(""))->transform(syntax)->check(range.description(""));
 }
 
 template <typename Number>
-void add_count(CLI::App& command, const std::string& name, Number& count, double most, const std::string& help) {
-    command.add_option(name, count, help)->type_name(a_count.type_name)->transform(between(1, most));
+CLI::Option* add_count(CLI::App& command, const std::string& name, Number& count, std::uint64_t most, const std::string& help) {
+    const std::map<std::string, std::uint64_t> units{{"k", 1000}, {"m", 1'000'000}};
+    const auto syntax = matches(whole_number, "a whole number without leading zeros, such as 500, 80k or 2M");
+    return add_number(command, name, count, help, syntax, CLI::AsNumberWithUnit(units), CLI::Range(std::uint64_t{1}, most))
+        ->type_name("COUNT");
 }
 
 void add_time(CLI::App& command, const std::string& name, double& seconds, double least, const std::string& help) {
-    command.add_option(name, seconds, help)->type_name(a_time.type_name)->transform(between(least, 86'400, a_time));
+    const std::map<std::string, double> units{{"ms", 0.001}, {"s", 1}, {"m", 60}, {"min", 60}, {"h", 3600}};
+    const auto syntax = matches(time_span, "a number of seconds, such as 0.5, or up to six digits and a unit, such as 100ms or 90min");
+    add_number(command, name, seconds, help, syntax, CLI::AsNumberWithUnit(units), CLI::Range(least, 86'400.0))->type_name("TIME");
 }
 
-void add_size(CLI::App& command, const std::string& name, std::uint64_t& bytes, double most, const std::string& help) {
-    command.add_option(name, bytes, help)->type_name(a_size.type_name)->transform(between(64, most, a_size));
+void add_size(CLI::App& command, const std::string& name, std::uint64_t& bytes, std::uint64_t most, const std::string& help) {
+    const auto syntax = matches(whole_number, "a whole number without leading zeros, such as 512, 10kB or 1536MiB");
+    add_number(command, name, bytes, help, syntax, CLI::AsSizeValue(/*kb_is_1000=*/true), CLI::Range(std::uint64_t{64}, most))
+        ->type_name("SIZE");
 }
 
 CLI::App* add_history(CLI::App& app, HistorySettings& settings) {
     CLI::App* command = app.add_subcommand("history", "Deduplication: BlazingMQ's cleanup of expired message IDs falls behind");
-    add_count(*command, "--rate", settings.rate, 1e7, "Messages published per second");
+    add_count(*command, "--rate", settings.rate, 10'000'000, "Messages published per second");
     add_time(*command, "--stall", settings.stall, 0, "Length of the dispatcher's single stall");
     add_time(*command, "--duration", settings.duration, 1, "Length of the run, in simulated time");
     add_time(*command, "--window", settings.window, 0.001, "Deduplication window: how long an ID is remembered");
@@ -73,78 +65,20 @@ CLI::App* add_history(CLI::App& app, HistorySettings& settings) {
 
 CLI::App* add_usage(CLI::App& app, UsageSettings& settings) {
     CLI::App* command = app.add_subcommand("usage", "Memory tracker: ActiveMQ's threads contend for a single lock");
-    auto* threads = command->add_option("--threads", settings.threads, "Thread counts to measure, separated by commas");
-    threads->type_name(a_list.type_name)->default_str("1,8,32,64")->delimiter(',')->allow_extra_args(false)->transform(between(1, 4096));
+    auto* threads = add_count(*command, "--threads", settings.threads, 4096, "Thread counts to measure, separated by commas");
+    threads->type_name("LIST")->default_str("1,8,32,64")->delimiter(',')->allow_extra_args(false);
     return command;
 }
 
 CLI::App* add_cursor(CLI::App& app, CursorSettings& settings) {
     CLI::App* command = app.add_subcommand("cursor", "Paging: ActiveMQ reads a backlog one message at a time, or starves the queue");
     command->alias("group");
-    add_count(*command, "--queues", settings.queues, 1e5, "Number of active queues that share the memory limit");
-    add_size(*command, "--limit", settings.limit, 1e12,
+    add_count(*command, "--queues", settings.queues, 100'000, "Number of active queues that share the memory limit");
+    add_size(*command, "--limit", settings.limit, 1'000'000'000'000,
              "The broker's memory limit. The backlog is six times as large,\nwith at least one message per queue");
     add_count(*command, "--page", settings.page, 65'536, "Page size: maximum number of messages per store read");
-    add_size(*command, "--message-size", settings.message_size, 1e8, "Size of each message");
+    add_size(*command, "--message-size", settings.message_size, 100'000'000, "Size of each message");
     return command;
-}
-
-NumberReaders number_readers(const CLI::App& app) {
-    NumberReaders readers;
-    for (const CLI::App* command : app.get_subcommands({})) {
-        for (const CLI::Option* option : command->get_options()) {
-            for (const Kind& kind : {a_count, a_list, a_size, a_time}) {
-                if (option->get_type_name() == kind.type_name) readers[option->get_name()] = kind.read;
-            }
-        }
-    }
-    return readers;
-}
-
-// In "--threads 1 8", the 8 was hardly meant as a folder. But the folder may come anywhere, so this is no error.
-void point_out_folder_after_value(const std::string& folder, const JoinedWords& typed) {
-    const auto value = typed.after_values.find(folder);
-    if (value == typed.after_values.end() || folder[0] == '.' || folder[0] == '/') return;
-    std::cerr << "queuecore-demo: using \"" << folder << "\" as the output directory, not as part of \"" << value->second
-              << "\". If that is what you meant, write ./" << folder << " to hide this note.\n";
-}
-
-const std::string the_incidents = "The incidents are history, usage and cursor.";
-
-std::optional<std::string> meant_incident(const std::string& word) {
-    for (const char* name : {"history", "usage", "cursor"}) {
-        if (is_near_miss(word, name)) return name;
-    }
-    // Near misses of these short words would be common names of folders.
-    const std::string lower = CLI::ignore_case(word);
-    if (lower == "all") return "all";
-    if (lower == "group" || lower == "groups") return "cursor";
-    return std::nullopt;
-}
-
-std::string not_an_incident(const std::string& word) {
-    const auto meant = meant_incident(word);
-    return "\"" + word + "\" is not an incident. " + (meant ? "Did you mean " + *meant + "? " : "") + the_incidents;
-}
-
-// Any other word may name a new folder.
-void refuse_mistyped_incident(const std::string& folder) {
-    std::error_code ignored;
-    const auto meant = meant_incident(folder);
-    if (!meant || meant == folder || std::filesystem::is_directory(folder, ignored)) return;
-    throw CLI::ValidationError(not_an_incident(folder) + "\nTo create an output directory with that name, write ./" + folder);
-}
-
-void refuse_surplus(const std::vector<std::string>& words, const std::string& folder, const JoinedWords& typed) {
-    for (const std::string& word : words) {
-        if (word == "--") continue;
-        if (word[0] != '-') {
-            std::string message = not_an_incident(word);
-            if (typed.after_values.count(word) > 0) message += "\nIt is also not a valid unit for " + typed.after_values.at(word);
-            throw CLI::ValidationError(message.append("\nThe output directory is already set to ").append(folder));
-        }
-        throw CLI::ValidationError(word + " is not a valid option here. Put each incident's options after its name. " + the_incidents);
-    }
 }
 
 void require_memory(const std::string& options, double bytes) {
@@ -170,12 +104,6 @@ std::string library_version() {
     return std::to_string(version >> 16) + "." + std::to_string(version >> 8 & 0xff) + "." + std::to_string(version & 0xff);
 }
 
-// Whether a word stands where a folder could. After `make demo ARGS=word`, it follows the folder.
-bool has_word(const CLI::App& app, const std::string& folder, const std::string& word) {
-    const std::vector<std::string> surplus = app.remaining(true);
-    return folder == word || std::find(surplus.begin(), surplus.end(), word) != surplus.end();
-}
-
 } // namespace
 
 Options parse_options(int count, char** arguments) {
@@ -190,18 +118,19 @@ Options parse_options(int count, char** arguments) {
     app.failure_message([](const CLI::App*, const CLI::Error& error) {
         return "queuecore-demo: " + std::string(error.what()) + "\nRun with --help to see the options.\n";
     });
-    app.footer("A COUNT is a whole number, with k for thousands or M for millions: 500, 80k, 1.5M.\n"
-               "A TIME is in seconds unless it has a unit: 100ms, 30s, 5m or 5min, 1.5h.\n"
-               "A SIZE is in bytes unless it has a decimal unit (10kB, 64M) or a binary one (4KiB, 1.5GiB).\n\n"
-               "Write DIRECTORY as a path if it could be mistaken for a misspelled incident (./cursors),\n"
-               "a command (./all, ./group, ./help, ./version) or the unit of the preceding number (./min).\n\n"
+    app.footer("A COUNT is a whole number, with k for thousands or M for millions: 500, 80k, 2M.\n"
+               "A TIME is a number of seconds (0.5), or a whole number with a unit: 100ms, 30s, 5m or 5min, 2h.\n"
+               "A SIZE is a whole number of bytes, or of a decimal unit (10kB, 64M) or a binary one (4KiB, 2GiB).\n\n"
                "To replay the workload in BlazingMQ's report: queuecore-demo history --rate 80000 --duration 5min");
     app.fallthrough();
 
     Options options;
-    app.add_option(
-        "DIRECTORY", options.folder,
-        "Output directory for index.html, the page with charts.\nDefaults to the incident's name, or to \"incidents\" for all three");
+    // If any word could be the directory, so would a mistyped incident, or the unit in "--duration 2 min".
+    app.add_option("DIRECTORY", options.folder,
+                   "Output directory for index.html, the page with charts, such as ./out.\n"
+                   "Defaults to the incident's name, or to \"incidents\" for all three")
+        ->check(matches(R"(\.\.?|\.{0,2}/.*)", "an incident or a path. " + the_incidents +
+                                                   "\nStart a directory with ./ or /, and write a unit without a space, as in 2min."));
     app.add_option("--json", options.json_file,
                    "Also write the results as JSON. If FILE is -, the JSON goes to\nstandard output and the text to standard error")
         ->type_name("FILE");
@@ -212,14 +141,8 @@ Options parse_options(int count, char** arguments) {
     const CLI::App* usage_command = add_usage(app, usage);
     const CLI::App* cursor_command = add_cursor(app, cursor);
     const CLI::App* all_command = app.add_subcommand("all", "Replay all three incidents");
-    app.allow_extras(); // for refuse_surplus. Subcommands that exist by now pass theirs up
-    const JoinedWords typed = join_units({arguments + 1, arguments + count}, number_readers(app));
     try {
-        app.parse(std::vector<std::string>(typed.words.rbegin(), typed.words.rend())); // CLI11 takes them from the back
-        if (has_word(app, options.folder, "help")) throw CLI::CallForAllHelp();
-        if (has_word(app, options.folder, "version")) throw CLI::CallForVersion(app.version(), 0);
-        refuse_mistyped_incident(options.folder);
-        refuse_surplus(app.remaining(true), options.folder, typed);
+        app.parse(count, arguments);
         if (options.folder.empty() && app.get_subcommands().empty()) {
             throw CLI::ValidationError("Specify an output directory or an incident. " + the_incidents);
         }
@@ -228,7 +151,6 @@ Options parse_options(int count, char** arguments) {
         std::exit(app.exit(error) == 0 ? 0 : 2);
     }
 
-    point_out_folder_after_value(options.folder, typed);
     const bool wants_all = app.get_subcommands().empty() || all_command->parsed();
     if (options.folder.empty()) options.folder = wants_all ? "incidents" : app.get_subcommands().front()->get_name();
     options.prints_json = options.json_file == "-";
