@@ -2,6 +2,7 @@
 
 use crate::engines::{Engine, Tracker};
 use crossbeam_utils::CachePadded;
+use fastrand::Rng;
 use std::hint::black_box;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::*};
@@ -74,9 +75,9 @@ pub fn at_limit<E: Engine>(producers: usize, take: fn(&E, i64)) -> AtLimit {
             .enumerate()
             .map(|(number, ring)| {
                 scope.spawn(move || {
-                    let (mut random, mut most, mut waits) = (number as u64 + 1, 0, Vec::new());
+                    let (mut random, mut most, mut waits) = (Rng::with_seed(number as u64), 0, Vec::new());
                     while !stop.load(Relaxed) {
-                        let bytes = SMALLEST + (step(&mut random) % (LARGEST - SMALLEST + 1) as u64) as i64;
+                        let bytes = random.i64(SMALLEST..=LARGEST);
                         let start = Instant::now();
                         take(engine, bytes);
                         waits.push(start.elapsed().as_secs_f32() * 1e3);
@@ -117,19 +118,14 @@ pub fn at_limit<E: Engine>(producers: usize, take: fn(&E, i64)) -> AtLimit {
 fn work() {
     static STEPS: OnceLock<u64> = OnceLock::new();
     let spin = |steps| {
-        let mut value = 1;
-        (0..steps).for_each(|_| _ = black_box(step(&mut value)));
+        let mut random = Rng::with_seed(1);
+        (0..steps).for_each(|_| _ = black_box(random.u64(..)));
     };
     spin(*STEPS.get_or_init(|| {
         let start = Instant::now();
         spin(10_000_000);
         (10_000_000 * 1000 / start.elapsed().as_nanos()) as u64
     }));
-}
-
-fn step(state: &mut u64) -> u64 {
-    *state = state.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-    *state >> 33
 }
 
 fn context_switches() -> f64 {

@@ -5,13 +5,10 @@
 //! `ROUNDS=3` shortens the run, `ROWS=mixed` selects the rows that contain this text, and `THREADS` sets the workers.
 #![allow(clippy::expect_used, clippy::disallowed_types, reason = "a benchmark")]
 
-#[path = "../../tests/common/mod.rs"]
-#[allow(dead_code, reason = "only the random numbers are needed")]
-mod common;
 mod limiters;
 mod thread_counts;
 
-use common::Random;
+use fastrand::Rng;
 use limiters::{Acquire, Admit, Gauge, Limiter, semaphore, tracker};
 use std::future::poll_fn;
 use std::num::NonZero;
@@ -49,14 +46,14 @@ enum Sizes {
 }
 
 impl Sizes {
-    fn draw(self, random: &mut Random) -> u32 {
-        let range = match (self, random.below(100)) {
+    fn draw(self, random: &mut Rng) -> u32 {
+        let range = match (self, random.u32(..100)) {
             (Sizes::Equal, _) => return KIB as u32,
             (Sizes::Mixed, 0..90) => 100..2 * KIB,
             (Sizes::Mixed, 90..99) => 2 * KIB..16 * KIB,
             (Sizes::Mixed, _) => 16 * KIB..256 * KIB,
         };
-        (range.start + random.below(range.end - range.start)) as u32
+        random.u64(range) as u32
     }
 }
 
@@ -224,7 +221,7 @@ fn light_wait(runtime: &Runtime, limiter: impl Limiter) -> Duration {
 fn run_rounds(runtime: &Runtime, workload: Workload, rounds: usize) -> [Vec<Sample>; 3] {
     let mut samples = CONTENDERS.map(|_| Vec::new());
     for number in 0..rounds {
-        let mut random = Random::new(number as u64);
+        let mut random = Rng::with_seed(number as u64);
         let messages = (0..workload.producers)
             .map(|_| (0..MESSAGES / workload.producers).map(|_| workload.sizes.draw(&mut random)).collect())
             .collect();

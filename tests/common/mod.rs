@@ -1,15 +1,21 @@
 //! What the random tests share.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
-/// Random numbers. The first ones come from the input of a fuzzer, the others from a small generator (splitmix64).
+/// Random numbers, which come from a fuzzer's input until that is used up, and then from a seeded generator.
 pub struct Random<'a> {
+    #[allow(dead_code, reason = "not every program reads it")]
     pub seed: u64,
-    pub input: &'a [u8],
+    input: &'a [u8],
+    generator: fastrand::Rng,
 }
 
-impl Random<'_> {
+impl<'a> Random<'a> {
     pub fn new(seed: u64) -> Self {
-        Random { seed, input: &[] }
+        Self::with_input(seed, &[])
+    }
+
+    pub fn with_input(seed: u64, input: &'a [u8]) -> Self {
+        Random { seed, input, generator: fastrand::Rng::with_seed(seed) }
     }
 
     pub fn below(&mut self, end: u64) -> u64 {
@@ -18,10 +24,7 @@ impl Random<'_> {
             self.input = rest;
             return first.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)) % end;
         }
-        self.seed = self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = (self.seed ^ (self.seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((u128::from(z ^ (z >> 31)) * u128::from(end)) >> 64) as u64
+        self.generator.u64(..end)
     }
 
     pub fn one_in(&mut self, chances: u64) -> bool {

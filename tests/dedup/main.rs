@@ -60,7 +60,7 @@ fn answers(dedup: &mut Dedup) -> Vec<(u64, Outcome)> {
 #[cfg(fuzzing)]
 libfuzzer_sys::fuzz_target!(|input: &[u8]| std::thread::scope(|scope| {
     let thread = scope.spawn(|| match input {
-        [0, rest @ ..] => _ = model::run(common::Random { seed: 0, input: rest }, rest.len() as u64 / 2),
+        [0, rest @ ..] => _ = model::run(common::Random::with_input(0, rest), rest.len() as u64 / 2),
         [1, rest @ ..] => receipts::check_load(&receipts::with_checksum(rest)),
         [2, rest @ ..] => receipts::check_load(&receipts::with_header(rest)),
         _ => receipts::check_load(input),

@@ -536,7 +536,7 @@ fn run_all(seeds: u64, plan: Plan) {
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let steps = input.len() as u64 / 8 + 8;
     let plan = Plan { steps, keys: 200, live: 20, window: 500, tick: 4, is_wild: true };
-    run::<c::History>(Random { seed: 0, input }, plan);
+    run::<c::History>(Random::with_input(0, input), plan);
 });
 
 #[test]

@@ -1,7 +1,7 @@
 //! Checks `Entries` against a model made of two sorted sets, and checks that it frees sparsely used chunks.
 
 use super::*;
-use crate::random::sampled;
+use crate::random::{Random, sampled};
 use std::collections::BTreeSet;
 
 fn message(sequence: u64) -> Message {
@@ -10,17 +10,16 @@ fn message(sequence: u64) -> Message {
 
 #[test]
 fn random_operations_neither_lose_nor_reorder_cached_and_in_flight_messages() {
-    let (mut entries, mut random) = (Entries::new(&Heap::default()), 7_u64);
+    let (mut entries, mut random) = (Entries::new(&Heap::default()), Random::new(7));
     let (mut cached, mut held) = (BTreeSet::new(), BTreeSet::new());
     // `last` is the newest sequence number, and `gap` is a range before it that `insert_page` has yet to fill.
     let (mut last, mut gap) = (0, 0..0);
     for step in 0..sampled(400_000) {
-        random = random.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        let number = random >> 33;
+        let number = random.below(1 << 31);
         // Picks the set's first member at or after a random sequence number, or 0 if there is none.
         let pick = |set: &BTreeSet<u64>| set.range(number % (last + 1)..).next().copied().unwrap_or(0);
         let is_growing = (step / sampled(20_000)).is_multiple_of(2);
-        match (random >> 20) % 1_000 {
+        match random.below(1_000) {
             0 => {
                 let at = number % (last + 1);
                 assert_eq!(

@@ -6,47 +6,35 @@ use super::waiting::treap::{Node, Treap};
 use super::*;
 use crate::random::{rounds, sampled, unless_miri};
 use crate::sync::{AtomicI64, Mutex, PLAYED};
+use fastrand::Rng;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
 
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, end: i64) -> i64 {
-        self.0 = self.0.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        ((self.0 >> 33) % end as u64) as i64
-    }
-
-    fn of<T: Copy>(&mut self, values: &[T]) -> T {
-        values[self.below(values.len() as i64) as usize]
-    }
-}
-
 #[test]
 fn one_thread_gets_what_arithmetic_says() {
     for seed in 0..sampled(300) * rounds() {
-        let mut random = Random(seed);
-        let mut limit = random.of(&[10, 99, 1000, 100_000, 1 << 20, 1 << 40]);
+        let mut random = Rng::with_seed(seed);
+        let mut limit = random.choice([10, 99, 1000, 100_000, 1 << 20, 1 << 40]).unwrap();
         let usage = tracker(limit, None);
         if seed % 3 == 0 {
             usage.counter.shards.allocate();
         }
-        let step = random.of(&[1, 1, 10, 15]);
+        let step = random.choice([1, 1, 10, 15]).unwrap();
         usage.set_percent_step(step as u32).unwrap();
         let events = Arc::new(Mutex::new(Vec::new()));
-        let listens = random.below(2) == 0;
+        let listens = random.bool();
         if listens {
             let events = events.clone();
             usage.listen(move |old, new| events.lock().push((old, new))).unwrap();
         }
         let (mut bytes, mut percent) = (0, 0);
         for _ in 0..2000 {
-            let most = random.of(&[limit / 100 + 1, limit / 3 + 1, limit + limit / 2]);
-            let amount = random.below(most);
-            match random.below(40) {
+            let most = random.choice([limit / 100 + 1, limit / 3 + 1, limit + limit / 2]).unwrap();
+            let amount = random.i64(0..most);
+            match random.i64(0..40) {
                 0 => {
-                    limit = limit * random.of(&[1, 2, 3]) / 2 + 1;
+                    limit = limit * random.choice([1, 2, 3]).unwrap() / 2 + 1;
                     usage.set_limit(limit as u64).unwrap();
                 }
                 1 => {
@@ -68,7 +56,7 @@ fn one_thread_gets_what_arithmetic_says() {
                     bytes -= amount;
                 }
             }
-            if random.below(4) == 0 {
+            if random.i64(0..4) == 0 {
                 usage.check(bytes);
             }
             let now = (bytes * 100 / limit) as i32 / step * step;
@@ -95,13 +83,13 @@ fn many_threads_reserve_on_two_levels() {
                 let (children, running) = (&children, &running);
                 running.fetch_add(1, SeqCst);
                 scope.spawn(move || {
-                    let mut random = Random(seed * 100 + number);
+                    let mut random = Rng::with_seed(seed * 100 + number);
                     let mut held: Vec<(&Shared<Usage>, u64)> = Vec::new();
                     for _ in 0..2000 {
-                        let child = &children[random.below(3) as usize];
-                        let most = random.of(&[limit / 1000, limit / 10, limit / 2]);
-                        let bytes = random.below(most + 1) as u64;
-                        match random.below(12) {
+                        let child = &children[random.usize(0..3)];
+                        let most = random.choice([limit / 1000, limit / 10, limit / 2]).unwrap();
+                        let bytes = random.i64(0..=most) as u64;
+                        match random.i64(0..12) {
                             0 => {
                                 held.drain(..).for_each(|(child, bytes)| child.decrease(bytes).unwrap());
                                 child.reserve(bytes, None).unwrap();
@@ -122,7 +110,7 @@ fn many_threads_reserve_on_two_levels() {
                                 });
                                 match ticket.unwrap() {
                                     None => child.decrease(bytes).unwrap(),
-                                    Some(ticket) if random.below(2) == 0 => {
+                                    Some(ticket) if random.bool() => {
                                         let is_cancelled = child.cancel(ticket).is_ok();
                                         assert_eq!(ended.load(SeqCst), i64::from(!is_cancelled));
                                     }
@@ -131,7 +119,7 @@ fn many_threads_reserve_on_two_levels() {
                             }
                             3..6 if child.try_reserve(bytes).is_ok() => held.push((child, bytes)),
                             _ if !held.is_empty() => {
-                                let index = random.below(held.len() as i64) as usize;
+                                let index = random.usize(..held.len());
                                 let (child, bytes) = held.swap_remove(index);
                                 child.decrease(bytes).unwrap();
                             }
@@ -171,11 +159,11 @@ fn many_threads_count_while_others_listen() {
             for number in 0..6 {
                 let (child, sum) = (&child, &sum);
                 scope.spawn(move || {
-                    let mut random = Random(seed * 100 + number);
+                    let mut random = Rng::with_seed(seed * 100 + number);
                     let mut held = 0;
                     for _ in 0..unless_miri(4000, 50) {
-                        let bytes = random.below(limit / 20);
-                        match random.below(4) {
+                        let bytes = random.i64(0..limit / 20);
+                        match random.i64(0..4) {
                             0 | 1 if held >= bytes => {
                                 child.decrease(bytes as u64).unwrap();
                                 held -= bytes;
@@ -203,24 +191,24 @@ fn many_threads_count_while_others_listen() {
 fn credit_changes_no_answer() {
     let (mut steps, mut on_credit) = (0, 0);
     for seed in 0..sampled(40).max(4) * rounds() {
-        let mut random = Random(seed);
-        let limit = random.of(&[1_000_003, 64 << 20, 1 << 40]);
+        let mut random = Rng::with_seed(seed);
+        let limit = random.choice([1_000_003, 64 << 20, 1 << 40]).unwrap();
         let usage = tracker(limit, None);
         let reported = Arc::new(AtomicI64::new(0));
         if seed % 4 == 0 {
             let reported = reported.clone();
             usage.listen(move |_, new| reported.store(new.into(), SeqCst)).unwrap();
         }
-        let marks = [random.below(100), random.below(120)];
+        let marks = [random.i64(0..100), random.i64(0..120)];
         let (mut bytes, mut goal) = (0, 0);
         for step in 0..50_000 {
             if step % 10_000 == 0 {
-                goal = limit * random.of(&[marks[0], marks[1], 100, 0, 50]) / 100;
+                goal = limit * random.choice([marks[0], marks[1], 100, 0, 50]).unwrap() / 100;
             }
-            PLAYED.set(Some(random.below(8) as usize));
-            let most = if random.below(500) == 0 { limit / 10 } else { limit / 5000 };
-            let amount = 1 + random.below(most);
-            if (bytes < goal) == (random.below(5) == 0) && amount <= bytes {
+            PLAYED.set(Some(random.usize(0..8)));
+            let most = if random.i64(0..500) == 0 { limit / 10 } else { limit / 5000 };
+            let amount = random.i64(1..=most);
+            if (bytes < goal) == (random.i64(0..5) == 0) && amount <= bytes {
                 usage.decrease(amount as u64).unwrap();
                 bytes -= amount;
             } else if seed % 3 == 0 {
@@ -230,10 +218,10 @@ fn credit_changes_no_answer() {
                 assert_eq!(usage.try_reserve(amount as u64).is_ok(), bytes + amount <= limit, "seed {seed}");
                 bytes += if bytes + amount <= limit { amount } else { 0 };
             }
-            let (percent, mark) = (bytes * 100 / limit, random.of(&marks));
+            let (percent, mark) = (bytes * 100 / limit, random.choice(marks).unwrap());
             assert_eq!(usage.is_below(mark as u32), percent < mark, "seed {seed}");
             assert!(seed % 4 != 0 || reported.load(SeqCst) == percent, "seed {seed}");
-            if seed % 4 == 1 || random.below(3000) == 0 {
+            if seed % 4 == 1 || random.i64(0..3000) == 0 {
                 assert_eq!(i64::from(usage.percent()), percent, "seed {seed}");
             }
             usage.check(bytes);
@@ -247,22 +235,22 @@ fn credit_changes_no_answer() {
 #[test]
 fn the_tree_finds_what_a_scan_finds() {
     for seed in 0..sampled(20) * rounds() {
-        let (mut random, mut tree, mut model) = (Random(seed), Treap::EMPTY, BTreeMap::new());
+        let (mut random, mut tree, mut model) = (Rng::with_seed(seed), Treap::EMPTY, BTreeMap::new());
         for _ in 0..5000 {
-            let ticket = random.below(300) as u64;
+            let ticket = random.u64(0..300);
             let [need, small_queue_need, place] =
-                [(); 3].map(|()| if random.below(2) == 0 { NO_NEED } else { random.below(1000) });
-            let (below, kinds) = (random.below(1000) as i32, 1 << random.below(8));
+                [(); 3].map(|()| if random.bool() { NO_NEED } else { random.i64(0..1000) });
+            let (below, kinds) = (random.i32(0..1000), 1 << random.i64(0..8));
             let keys =
                 Keys { need, small_queue_need, producer_bytes: need, place: place as u64, below, kinds };
-            if random.below(3) == 0 {
+            if random.i64(0..3) == 0 {
                 assert_eq!(tree.remove(ticket).is_some(), model.remove(&ticket).is_some());
             } else if let Some(old) = model.insert(ticket, keys) {
                 assert_eq!(tree.change_keys(ticket, |old| *old = keys), Some(old));
             } else {
                 tree.insert(Node::new(ticket, keys, (), &Heap::default()).unwrap());
             }
-            let (key, at_most) = (random.below(5) as usize, random.below(100));
+            let (key, at_most) = (random.usize(0..5), random.i64(0..100));
             let condition = |keys: &Keys| {
                 let numbers =
                     [keys.need <= at_most, keys.small_queue_need <= at_most, keys.place <= at_most as u64];
