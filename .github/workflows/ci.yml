@@ -42,6 +42,22 @@ jobs:
       - run: rustup toolchain install nightly --profile minimal --component miri,rust-src --no-self-update
       - run: make test-miri
 
+  # Cargo keeps any version that a user has locked, as long as it satisfies our Cargo.toml. This job uses a new project,
+  # because the other packages in our workspace would raise the minimums.
+  oldest-dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v7
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: |
+          cargo new "$RUNNER_TEMP/broker"
+          cd "$RUNNER_TEMP/broker"
+          cargo add queuecore --path "$GITHUB_WORKSPACE" --no-default-features
+          RUSTC_BOOTSTRAP=1 cargo generate-lockfile -Z minimal-versions
+          cargo check --locked
+          cargo check --locked --features queuecore/async,queuecore/capi
+
   crate:
     strategy:
       fail-fast: false
