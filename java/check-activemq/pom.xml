@@ -16,7 +16,7 @@
     <!-- The latest release whose tests Maven can download. -->
     <activemq.version>6.3.1</activemq.version>
     <!-- Empty for a run without the agent. -->
-    <agent>-javaagent:${project.basedir}/../queuecore-activemq/target/queuecore-activemq-${project.version}.jar</agent>
+    <agent>"-javaagent:${project.basedir}/../queuecore-activemq/target/queuecore-activemq-${project.version}.jar"</agent>
     <paging>true</paging>
     <tests>${project.basedir}/tests.txt</tests>
     <!-- The versions of ActiveMQ's own build. -->

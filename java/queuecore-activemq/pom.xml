@@ -160,7 +160,7 @@
           </execution>
         </executions>
         <configuration>
-          <argLine>-javaagent:${agent} ${test.options}</argLine>
+          <argLine>"-javaagent:${agent}" ${test.options}</argLine>
           <!-- The agent's jar has them. -->
           <classesDirectory>${project.build.directory}/none</classesDirectory>
           <classpathDependencyExcludes>

@@ -19,9 +19,11 @@ mkdir -p "$programs"
 # is_outdated PROGRAM PATH...: succeeds if PROGRAM is missing, or older than a C or C++ file under one of the paths.
 is_outdated() { [[ ! -e $1 || -n $(find "${@:2}" -newer "$1" \( -name '*.[ch]' -o -name '*.[ch]pp' \) -print -quit) ]]; }
 
-export DISK_LIBRARY=$programs/disk.so STOMP_BROKER=${STOMP_BROKER:-$target/stomp/release/stomp-broker}
-if is_outdated "$DISK_LIBRARY" $sources/disk.c; then
-    gcc -std=gnu23 -O1 -Wall -Wextra -Werror -shared -fPIC $sources/disk.c -o "$DISK_LIBRARY"
+export STOMP_BROKER=${STOMP_BROKER:-$target/stomp/release/stomp-broker}
+# LD_PRELOAD cannot hold a path with a space, so the dynamic linker finds this library by its name.
+export DISK_LIBRARY=disk.so LD_LIBRARY_PATH=$programs${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}
+if is_outdated "$programs/$DISK_LIBRARY" $sources/disk.c; then
+    gcc -std=gnu23 -O1 -Wall -Wextra -Werror -shared -fPIC $sources/disk.c -o "$programs/$DISK_LIBRARY"
 fi
 if [[ ! -v CPP_BROKER ]]; then
     export CPP_BROKER=$programs/cpp-broker
