@@ -10,7 +10,7 @@ lightly_optimized := $(addprefix --config profile.release.,opt-level=1 codegen-u
 stomp_broker := --release --package stomp-broker --target-dir $(target)/stomp $(if $(QUICK_STOMP_BUILD),$(lightly_optimized))
 build-stomp-broker: ## Build the example STOMP broker: target/stomp/release/stomp-broker
 	@scripts/install-deps.sh
-	@cargo build --locked --quiet $(stomp_broker)
+	@scripts/cargo-with-progress.sh build --locked $(stomp_broker)
 
 test-rust-examples: build-stomp-broker ## Test the STOMP broker in examples/, also with stock clients
 	@cargo $(cargo_test) $(stomp_broker)

@@ -10,7 +10,8 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 native=$(realpath -m "${NATIVE_DIR:-$target/java/native}")
 if [[ -z ${NATIVE_DIR:-} ]]; then
     # In a folder of its own, since it contains the library without the C functions.
-    CARGO_PROFILE_RELEASE_DEBUG=false cargo rustc --release --locked --quiet -p queuecore-jni --target-dir "$target/jni" -- -C strip=symbols
+    CARGO_PROFILE_RELEASE_DEBUG=false scripts/cargo-with-progress.sh rustc --release --locked -p queuecore-jni \
+        --target-dir "$target/jni" -- -C strip=symbols
     install -D "$target/jni/release/libqueuecore_jni.so" "$native/linux-$(uname -m)/libqueuecore_jni.so"
 fi
 install -D -m 644 LICENSE "$native/../notices/LICENSE"

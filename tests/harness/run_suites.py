@@ -86,6 +86,8 @@ def make(target: str) -> tuple[bool, Counts, str, float]:
     variables = os.environ.get("MAKEFLAGS", "").partition(" -- ")[2]
     environment = {**os.environ, "MAKEFLAGS": f"--no-print-directory -- {variables}"}
     environment.pop("SUITE_RESULTS", None)
+    # Keep Cargo's progress out of the log. Cargo refuses to be quiet if the user has configured it to be verbose.
+    environment |= {"CARGO_TERM_QUIET": "true", "CARGO_TERM_VERBOSE": "false"}
     counts, first_failure, recent = Counts(), "", deque[str](maxlen=EXCERPT_LINES)
     with subprocess.Popen(["make", target], env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace") as process:
         assert process.stdout

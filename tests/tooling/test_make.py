@@ -62,3 +62,15 @@ class MakeTest(unittest.TestCase):
         self.run_command("make", "build", "install", f"DESTDIR={self.scratch}/staged files", "PREFIX=/opt/my prefix")
         self.assertTrue((self.scratch / "staged files/opt/my prefix/lib/libqueuecore.so").exists())
         self.assertEqual(sorted(os.listdir(self.scratch)), ["my projects", "staged files"])
+
+    def test_build_is_silent_only_if_there_is_nothing_to_do(self) -> None:
+        self.assertIn("Compiling queuecore", self.run_command("make", "build"))
+        self.assertEqual(self.run_command("make", "build"), "")
+
+    def test_build_does_not_hide_an_error(self) -> None:
+        (self.checkout / "src/lib.rs").write_text('compile_error!("Finished in error");\n')
+        self.assertIn("error: Finished in error", self.run_command("make", "build", status=2))
+
+    def test_progress_stays_out_of_the_test_log(self) -> None:
+        self.assertNotIn("Compiling", self.run_command("tests/harness/run_suites.py", "build"))
+        self.assertTrue((self.checkout / "target/release/libqueuecore.so").exists())
