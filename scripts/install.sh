@@ -29,6 +29,8 @@ install -Dm 644 -t "$root/$libdir/cmake/queuecore" cmake/*.cmake
 mkdir -p "$root/$libdir/pkgconfig"
 sed "s|@VERSION@|$version|; s|@INCLUDE_FROM_LIB@|$(realpath -ms --relative-to="/$libdir" /include)|" \
     cmake/queuecore.pc.in >"$root/$libdir/pkgconfig/queuecore.pc"
-# Makes the dynamic linker find the library, where it looks for libraries.
-[[ -n ${DESTDIR:-} || $(id -u) != 0 ]] || ldconfig
+# The dynamic linker finds the system's libraries through a cache, which only root can update.
+case $(realpath "$root/") in
+/ | /usr | /usr/local) [[ $(id -u) != 0 ]] || ldconfig ;;
+esac
 echo "Installed queuecore $version in $root"

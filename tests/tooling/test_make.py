@@ -41,6 +41,16 @@ class MakeTest(unittest.TestCase):
         self.assertEqual(run.returncode, status, run.stdout)
         return run.stdout
 
+    def build_with_stub_ldconfig(self) -> None:
+        """Makes the user look like root, and replaces ldconfig with a program that only reports its call."""
+        self.run_command("make", "build")
+        stubs = self.scratch / "stubs"
+        stubs.mkdir()
+        for name, body in {"id": "echo 0", "ldconfig": "echo ldconfig ran"}.items():
+            (stubs / name).write_text(f"#!/bin/sh\n{body}\n")
+            (stubs / name).chmod(0o755)
+        self.environment["PATH"] = f"{stubs}:{os.environ['PATH']}"
+
     def test_clean_spares_the_directory_that_the_first_word_of_the_path_names(self) -> None:
         neighbour = self.scratch / "my"
         neighbour.mkdir()
@@ -74,3 +84,20 @@ class MakeTest(unittest.TestCase):
     def test_progress_stays_out_of_the_test_log(self) -> None:
         self.assertNotIn("Compiling", self.run_command("tests/harness/run_suites.py", "build"))
         self.assertTrue((self.checkout / "target/release/libqueuecore.so").exists())
+
+    def test_a_private_installation_leaves_the_linker_cache_alone(self) -> None:
+        self.build_with_stub_ldconfig()
+        for place in ("PREFIX", "DESTDIR"):
+            with self.subTest(place):
+                self.assertNotIn("ldconfig ran", self.run_command("make", "install", f"{place}={self.scratch}/{place}"))
+
+    def test_a_system_installation_updates_the_linker_cache(self) -> None:
+        # Only the installation's own mount namespace sees the files, in empty file systems that vanish with it.
+        isolated = ["unshare", "--map-root-user", "--mount", "sh", "-ec",
+                    'for part in lib include; do mount -t tmpfs none /usr/local/$part; done; exec "$@"', "sh"]
+        if subprocess.run([*isolated, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("this machine forbids user namespaces")
+        self.build_with_stub_ldconfig()
+        for arguments in ([], ["PREFIX=/usr/local/"]):
+            with self.subTest(arguments):
+                self.assertIn("ldconfig ran", self.run_command(*isolated, "make", "install", *arguments))
