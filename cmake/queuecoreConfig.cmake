@@ -22,7 +22,9 @@ if(NOT _queuecore_root)
   return()
 endif()
 
-if(EXISTS "${_queuecore_root}/Cargo.toml")
+# This file is in <root>/cmake in a checkout, and in <root>/<libdir>/cmake/queuecore once it is installed.
+get_filename_component(_queuecore_parent "${_queuecore_here}" DIRECTORY)
+if(_queuecore_parent STREQUAL _queuecore_root)
   if(NOT QUEUECORE_TARGET_DIR)
     set(QUEUECORE_TARGET_DIR "${_queuecore_root}/target")
   endif()
@@ -40,9 +42,13 @@ if(NOT EXISTS "${_queuecore_lib}/libqueuecore.so")
 endif()
 
 if(NOT TARGET queuecore::queuecore)
+  # install(IMPORTED_RUNTIME_ARTIFACTS) copies these two names without following links, so the first must be the real file.
+  get_filename_component(_queuecore_shared "${_queuecore_lib}/libqueuecore.so" REALPATH)
+  string(REGEX MATCH "^(0\\.)?[0-9]+" _queuecore_series "${queuecore_VERSION}")
   add_library(queuecore::queuecore SHARED IMPORTED)
   set_target_properties(queuecore::queuecore PROPERTIES
-    IMPORTED_LOCATION "${_queuecore_lib}/libqueuecore.so"
+    IMPORTED_LOCATION "${_queuecore_shared}"
+    IMPORTED_SONAME "libqueuecore.so.${_queuecore_series}"
     INTERFACE_COMPILE_DEFINITIONS QUEUECORE_NO_PLT
     INTERFACE_INCLUDE_DIRECTORIES "${_queuecore_root}/include")
   add_library(queuecore::static STATIC IMPORTED)

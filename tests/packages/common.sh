@@ -39,6 +39,15 @@ build_and_run() {
     run_broker "$1/build/broker"
 }
 
+# check_bundle DIRECTORY: installs a project that build_and_run has built with the lines of `bundle_lines`, and checks
+# that its program runs with a copy of the library in that installation.
+bundle_lines() { page_lines 'Install the library with your broker' cmake; }
+check_bundle() {
+    quietly cmake --install "$1/build" --prefix "$1/bundle"
+    [[ $(realpath -e "$1/bundle/lib/libqueuecore.so.$(series_of "$version")") == "$(realpath "$1")"/bundle/* ]]
+    run_broker "$1/bundle/bin/broker"
+}
+
 # check_static_library ARCHIVE: links the whole archive into a shared object, which must export exactly the functions of
 # queuecore.h. Then links a program against that object, to check that the installed glibc resolves all its imports.
 check_static_library() {
@@ -61,10 +70,12 @@ check_installed() {
     check_static_library "$prefix/lib/libqueuecore.a"
     {
         page_lines find_package cmake
+        bundle_lines
         echo 'add_library(plugin MODULE broker.cpp)'
         page_lines 'The static library' cmake
     } | new_project "$project"
     build_and_run "$project" -DCMAKE_PREFIX_PATH="$prefix"
+    check_bundle "$project"
     exports "$project/build/libplugin.so" | awk '/^qc_/ { exit 1 }'
     page_script pkg-config | env --chdir="$project" PKG_CONFIG_PATH="$prefix/lib/pkgconfig" sh
     LD_LIBRARY_PATH=$prefix/lib run_broker "$project/broker"

@@ -12,7 +12,23 @@ trap 'rm -rf "$scratch"' EXIT
 page_script 'make install' | DESTDIR=$scratch/root quietly sh
 check_static_library "$target/release/libqueuecore.a"
 check_installed "$scratch/root/usr/local" "$scratch/installed"
-pass "make install: find_package, pkg-config, static library"
+pass "make install: find_package, bundling, pkg-config, static library"
+
+{ page_lines find_package cmake && bundle_lines; } | new_project "$scratch/checkout-project"
+build_and_run "$scratch/checkout-project" -Dqueuecore_DIR="$PWD/cmake" -DQUEUECORE_TARGET_DIR="$target"
+check_bundle "$scratch/checkout-project"
+pass "find_package and bundling, with a checkout"
+
+# A broker that is partly written in Rust may install queuecore into its own top directory.
+prefix="$scratch/my broker"
+quietly make install DESTDIR= PREFIX="$prefix"
+touch "$prefix/Cargo.toml"
+page_lines find_package cmake | new_project "$prefix"
+build_and_run "$prefix" -DCMAKE_PREFIX_PATH="$prefix"
+pass "find_package, with a prefix that has a Cargo.toml and a space"
+PKG_CONFIG_PATH=$prefix/lib/pkgconfig pkg-config --cflags --libs queuecore | xargs g++ "$prefix/broker.cpp" -o "$prefix/broker"
+LD_LIBRARY_PATH=$prefix/lib run_broker "$prefix/broker"
+pass "pkg-config, with a prefix that has a space"
 
 # can_start_thread FUNCTION...: prints "yes" if these functions of the static library can reach pthread_create, or "no".
 can_start_thread() {
@@ -97,9 +113,10 @@ git -C "$sources" -c user.name=test -c user.email= -c commit.gpgsign=false commi
 
 # Turn off optimization to speed up the remaining Cargo builds.
 export CARGO_PROFILE_RELEASE_OPT_LEVEL=0
-page_lines FetchContent cmake "$sources" | new_project "$scratch/fetched"
+{ page_lines FetchContent cmake "$sources" && bundle_lines; } | new_project "$scratch/fetched"
 build_and_run "$scratch/fetched" -DCMAKE_CXX_COMPILER=clang++-22
-pass "FetchContent, with Clang"
+check_bundle "$scratch/fetched"
+pass "FetchContent and bundling, with Clang"
 
 {
     page_lines add_subdirectory cmake
