@@ -113,7 +113,8 @@ git -C "$sources" -c user.name=test -c user.email= -c commit.gpgsign=false commi
 
 # Turn off optimization to speed up the remaining Cargo builds.
 export CARGO_PROFILE_RELEASE_OPT_LEVEL=0
-{ page_lines FetchContent cmake "$sources" && bundle_lines; } | new_project "$scratch/fetched"
+commit=$(page_script FetchContent | env --chdir="$sources" sh)
+{ page_lines FetchContent cmake "$sources" | sed "s/<commit>/$commit/" && bundle_lines; } | new_project "$scratch/fetched"
 build_and_run "$scratch/fetched" -DCMAKE_CXX_COMPILER=clang++-22
 check_bundle "$scratch/fetched"
 pass "FetchContent and bundling, with Clang"
