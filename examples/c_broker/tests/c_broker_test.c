@@ -67,6 +67,15 @@ static void a_log_without_its_database_is_kept(void) {
     CHECK_EQUAL(rename("moved", "store"), 0);
 }
 
+static void other_users_cannot_read_the_store(void) {
+    const char *files[] = {"store", "store-wal", "store-shm"};
+    for (int i = 0; i < 3; ++i) {
+        struct stat file;
+        CHECK_EQUAL(stat(files[i], &file), 0);
+        CHECK_EQUAL(file.st_mode & 0777, 0600);
+    }
+}
+
 // Queue 0 and the hung queue each lose three rows. Queue 1 is healthy.
 enum { FIRST_LOST = 11, LOST = 3 };
 
@@ -160,7 +169,9 @@ static void lost_rows_stop_only_their_queues_and_leak_no_quota_once_skipped(void
 int main(void) {
     char directory[] = "/tmp/queuecore-group-test-XXXXXX";
     CHECK(mkdtemp(directory) != NULL && chdir(directory) == 0 && symlink("store", "link") == 0);
+    umask(0);
     a_second_broker_is_refused();
+    other_users_cannot_read_the_store();
     a_log_without_its_database_is_kept();
     CHECK_EQUAL(status_of(spawn(receive_all_and_a_new_message, "link")), 0);
     lost_rows_stop_only_their_queues_and_leak_no_quota_once_skipped();
