@@ -166,6 +166,102 @@ static void lost_rows_stop_only_their_queues_and_leak_no_quota_once_skipped(void
     CHECK(unlink("lossy") == 0 && unlink("lossy-wal") == 0 && unlink("lossy-shm") == 0 && unlink("log") == 0);
 }
 
+// The store "crashed" has one commit per message, all of them only in its log.
+enum { FRAME = 24 + 4096, NO_MESSAGES = 100 };
+static char crashed_log[1 << 20], crashed_database[1 << 16], damaged_log[1 << 20];
+static size_t log_size, database_size, commit_ends[STORED];
+
+static size_t load(const char *path, char *bytes, size_t capacity) {
+    const int file = open(path, O_RDONLY);
+    CHECK(file >= 0);
+    const ssize_t size = read(file, bytes, capacity);
+    CHECK(size >= 0 && (size_t)size < capacity && close(file) == 0);
+    return size;
+}
+static void save(const char *path, const char *bytes, size_t size) {
+    const int file = open(path, O_WRONLY | O_CREAT | O_TRUNC, 0600);
+    CHECK(file >= 0 && write(file, bytes, size) == (ssize_t)size && close(file) == 0);
+}
+static void publish_one_by_one(const char *path) {
+    (void)path;
+    while (clients[0].to_publish < STORED) {
+        for (clients[0].to_publish += 1; (uint64_t)confirmed < clients[0].to_publish;) run_loop_once();
+    }
+}
+static void crash_with_a_log(void) {
+    CHECK_EQUAL(status_of(spawn(publish_one_by_one, "crashed")), 0);
+    database_size = load("crashed", crashed_database, sizeof crashed_database);
+    log_size = load("crashed-wal", crashed_log, sizeof crashed_log);
+    for (size_t end = log_size, found = 0; found < STORED; end -= FRAME) {
+        if (memcmp(crashed_log + end - FRAME + 4, "\0\0\0", 4) != 0) commit_ends[STORED - ++found] = end;
+    }
+}
+
+static void exit_with_the_last_message(const char *path) {
+    (void)path;
+    _exit(NO_MESSAGES + (int)queues[0].last_sequence);
+}
+// Returns the exit status, and leaves the broker's standard error in "log".
+static int restart_crashed(void (*broker)(const char *)) {
+    const int log = open("log", O_WRONLY | O_CREAT | O_TRUNC, 0600), terminal = dup(STDERR_FILENO);
+    CHECK(log >= 0 && terminal >= 0 && dup2(log, STDERR_FILENO) >= 0);
+    const pid_t child = spawn(broker, "crashed");
+    CHECK(dup2(terminal, STDERR_FILENO) >= 0 && close(log) == 0 && close(terminal) == 0);
+    return status_of(child);
+}
+// Restores the files of the crash, and then flips one bit of the log, or erases several bytes.
+static void damage_log(size_t at, size_t erased_bytes) {
+    memcpy(damaged_log, crashed_log, log_size);
+    damaged_log[at] ^= 1;
+    memset(damaged_log + at, 0, erased_bytes);
+    save("crashed", crashed_database, database_size);
+    save("crashed-wal", damaged_log, log_size);
+}
+static void check_refusal(size_t at, size_t erased_bytes) {
+    static char after[sizeof damaged_log];
+    damage_log(at, erased_bytes);
+    CHECK_EQUAL(restart_crashed(exit_with_the_last_message), REFUSED);
+    CHECK_EQUAL(times_logged("-wal file is corrupt"), 1);
+    CHECK_EQUAL(load("crashed-wal", after, sizeof after), log_size);
+    CHECK(memcmp(after, damaged_log, log_size) == 0);
+}
+
+static void a_corrupt_log_is_refused_and_kept(void) {
+    const size_t frame = commit_ends[9] - FRAME;
+    const size_t fields[] = {0, 3, 7, 10, 16, 23, 24, 31, frame + 3, frame + 7, frame + 8, frame + 16, frame + 999, commit_ends[17] + 99};
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; ++i) check_refusal(fields[i], 0);
+    check_refusal(0, 4096);
+    check_refusal(commit_ends[5], (size_t)9 * FRAME);
+}
+
+static void publish_to_another_queue(const char *path) {
+    (void)path;
+    clients[1].to_publish = 1;
+    while (confirmed < 1) run_loop_once();
+}
+static void a_torn_log_does_not_prevent_a_start(void) {
+    damage_log(commit_ends[18] + 99, 0);
+    CHECK_EQUAL(restart_crashed(publish_to_another_queue), 0);
+    CHECK_EQUAL(times_logged("unreadable commit"), 1);
+    CHECK_EQUAL(restart_crashed(exit_with_the_last_message), NO_MESSAGES + STORED - 1);
+    CHECK_EQUAL(times_logged("-wal"), 0);
+
+    damage_log(log_size - 1, 1);
+    CHECK_EQUAL(truncate("crashed-wal", (off_t)log_size - 100), 0); // as after a kill during a commit
+    CHECK_EQUAL(restart_crashed(exit_with_the_last_message), NO_MESSAGES + STORED - 1);
+    CHECK_EQUAL(times_logged("-wal"), 0);
+
+    damage_log(15, 0); // the checkpoint counter in the header
+    CHECK_EQUAL(restart_crashed(exit_with_the_last_message), NO_MESSAGES + STORED);
+}
+
+// This is the README's advice.
+static void sqlite_recovers_the_commits_before_the_corruption(void) {
+    damage_log(commit_ends[9] + 99, 0);
+    execute_in("crashed", "PRAGMA integrity_check");
+    CHECK_EQUAL(restart_crashed(exit_with_the_last_message), NO_MESSAGES + 10);
+}
+
 int main(void) {
     char directory[] = "/tmp/queuecore-group-test-XXXXXX";
     CHECK(mkdtemp(directory) != NULL && chdir(directory) == 0 && symlink("store", "link") == 0);
@@ -175,6 +271,11 @@ int main(void) {
     a_log_without_its_database_is_kept();
     CHECK_EQUAL(status_of(spawn(receive_all_and_a_new_message, "link")), 0);
     lost_rows_stop_only_their_queues_and_leak_no_quota_once_skipped();
+    crash_with_a_log();
+    a_corrupt_log_is_refused_and_kept();
+    a_torn_log_does_not_prevent_a_start();
+    sqlite_recovers_the_commits_before_the_corruption();
+    CHECK(unlink("crashed") == 0 && unlink("crashed-wal") == 0 && unlink("crashed-shm") == 0 && unlink("log") == 0);
     CHECK(unlink("store") == 0 && unlink("store-wal") == 0 && unlink("store-shm") == 0 && unlink("link") == 0);
     return rmdir(directory);
 }
