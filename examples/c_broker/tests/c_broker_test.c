@@ -43,7 +43,10 @@ static void publish_when_told(const char *path) {
 static void receive_all_and_a_new_message(const char *path) {
     (void)path;
     clients[HUNG] = (client){.published = STORED, .to_publish = STORED + 1};
-    on_subscribe(&queues[HUNG], STORED + 1);
+    on_subscribe(&queues[HUNG], SIZE_MAX);
+    CHECK_EQUAL(queues[HUNG].prefetch, MAX_PREFETCH);
+    on_subscribe(&queues[HUNG], 0); // many protocols mean "no limit" by that
+    CHECK_EQUAL(queues[HUNG].prefetch, MAX_PREFETCH);
     while (clients[HUNG].sent < STORED + 1) run_loop_once();
     CHECK_EQUAL(redelivered, STORED);
 }
