@@ -141,7 +141,8 @@ class MissingMessages(BrokerTest):
         self.broker.stop()
         self.delete(queue, GAP)
         corrupt = self.broker.data.rename(self.broker.data.with_name("corrupt"))
-        subprocess.run([sys.executable, SALVAGE, corrupt, self.broker.data], check=True, capture_output=True)
+        salvage = subprocess.run([sys.executable, SALVAGE, corrupt, self.broker.data], capture_output=True)
+        self.assertEqual(salvage.returncode, 3, "the status for lost messages")
         self.broker.start()
         expected = [*range(GAP.start), *range(GAP.stop, COUNT)]
         self.assert_numbers(self.broker.drain(queue), expected)

@@ -12,7 +12,7 @@ from pathlib import Path
 from brokers import KINDS, StoreBroker, StoreTest
 from client import TIMEOUT, number_of
 from disk import Disk
-from test_salvage import PAGE, TOOL, query, snapshot
+from test_salvage import COMPLETE, LOST, PAGE, TOOL, UNKNOWN, query, snapshot
 
 QUEUE = "/queue/a"
 HEADER, FRAME = 32, 24 + PAGE
@@ -78,8 +78,10 @@ class CorruptLog(StoreTest):
 
     def salvage(self, broker: StoreBroker) -> tuple[set[bytes], str]:
         command = [sys.executable, str(TOOL), str(broker.database), str(broker.data / "new")]
-        report = subprocess.check_output(command, text=True, timeout=TIMEOUT)
-        return bodies_in(broker.data / "new"), report
+        result = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT)
+        self.status = result.returncode
+        self.assertIn(self.status, (COMPLETE, LOST, UNKNOWN))
+        return bodies_in(broker.data / "new"), result.stdout
 
     def test_a_broker_refuses_to_drop_flushed_commits_and_changes_no_file(self) -> None:
         for crash in (crash_of(kind, 20) for kind in KINDS):
@@ -110,6 +112,7 @@ class CorruptLog(StoreTest):
         for crash in (crash_of(kind, 20) for kind in KINDS):
             broker = self.lay_out(crash, flip(crash.log, len(crash.log) - FRAME + 8))
             self.assertNotIn("Missing: 0", self.salvage(broker)[1])
+            self.assertEqual(self.status, UNKNOWN)
             broker.start()
             self.assertIn("unreadable commit", broker.stderr)
 
@@ -260,6 +263,9 @@ class CorruptLog(StoreTest):
                 saved, report = self.salvage(broker)
                 self.assertEqual(len(in_file & crash.unacknowledged - saved), 0, f"messages were lost: {report}")
                 self.assertEqual(len(saved - crash.published), 0, f"messages were altered: {report}")
+                has_its_end = len(log) == len(crash.log) and log[-FRAME:-PAGE] == crash.log[-FRAME:-PAGE]
+                if crash.unacknowledged - saved and has_its_end:  # otherwise, the log can look intact
+                    self.assertNotEqual(self.status, COMPLETE, report)
                 if copied == ends[-1] and saved != in_file:
                     self.assertIn("may already have been acknowledged", report)
 

@@ -12,7 +12,7 @@ from client import KIB, TIMEOUT
 from disk import Call, Target
 from test_corrupt_log import FRAME, HEADER, QUEUE, Crash, bodies_in, crash_of, flip, log_of
 from test_power_loss import simulate
-from test_salvage import TOOL, snapshot
+from test_salvage import COMPLETE, LOST, TOOL, snapshot
 
 REFUSAL = "-wal (has commits, but|is corrupt, and) its database is missing or empty"
 # The database's contents, or None if it is missing. SQLite also takes one byte for an empty file.
@@ -45,20 +45,21 @@ class OrphanedLog(StoreTest):
         consumer = broker.connect().publish(QUEUE, [999]).subscribe(QUEUE)
         self.assertEqual(consumer.consume(len(numbers) + 1), [*numbers, 999])
 
-    def salvage(self, broker: StoreBroker) -> tuple[StoreBroker, str]:
+    def salvage(self, broker: StoreBroker, status: int) -> tuple[StoreBroker, str]:
         saved = self.new_store_broker(broker.kind)
         paths = broker.database, saved.database
         if broker.kind == "STOMP_BROKER":
             paths = broker.data, saved.data
             saved.data.rmdir()
         before = snapshot(broker.data)
-        report = subprocess.check_output([sys.executable, TOOL, *paths], text=True, timeout=TIMEOUT)
+        result = subprocess.run([sys.executable, TOOL, *paths], stdout=subprocess.PIPE, text=True, timeout=TIMEOUT)
+        self.assertEqual(result.returncode, status, result.stdout)
         self.assertEqual(snapshot(broker.data), before)
-        return saved, report
+        return saved, result.stdout
 
     def test_salvage_saves_every_message_of_the_log(self) -> None:
         for _, broker in self.refused_brokers():
-            self.assert_has(self.salvage(broker)[0], range(200))
+            self.assert_has(self.salvage(broker, COMPLETE)[0], range(200))
 
     def test_putting_the_database_back_loses_nothing(self) -> None:
         for crash, broker in self.refused_brokers():
@@ -82,7 +83,7 @@ class OrphanedLog(StoreTest):
             broker.kill()
             broker.database.unlink()
             self.assert_refused(broker)
-            saved, report = self.salvage(broker)
+            saved, report = self.salvage(broker, LOST)
             self.assertRegex(report, "Missing: [1-9]")
             self.assertEqual(len([body for body in bodies_in(saved.database) if body.startswith(b"2")]), count, report)
 

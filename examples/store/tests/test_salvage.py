@@ -24,6 +24,7 @@ SIZES = {ORDERS: 1000, LARGE: 60_000}  # A large message has three overflow page
 ACKNOWLEDGED = 200
 STORED = {ORDERS: list(range(ACKNOWLEDGED, 600)), LARGE: list(range(1000, 1004))}
 MARKER = 10**9
+COMPLETE, LOST, UNKNOWN = 0, 3, 4  # the exit statuses with which the tool has created a store
 
 
 def query(database: Path, sql: str) -> list[Any]:
@@ -125,9 +126,9 @@ class SalvageTest(StoreTest):
         self.assertEqual(result.returncode, 1)
         self.assertEqual(set(self.new.data.parent.rglob("*")), files, "the tool has left files behind")
 
-    def salvage(self, *options: str) -> None:
+    def salvage(self, status: int, *options: str) -> None:
         result = self.run_tool(*options, umask=0)
-        self.assertEqual((result.returncode, result.stderr), (0, ""))
+        self.assertEqual((result.returncode, result.stderr), (status, ""), result.stdout)
         self.report = result.stdout
         for path in self.arguments[1], self.new.database:
             self.assertEqual(path.stat().st_mode & 0o077, 0, f"others can access {path}")
@@ -164,8 +165,8 @@ class SalvageTest(StoreTest):
         self.assertEqual(query(self.new.database, "SELECT * FROM totals")[0][0], 0, "the total of the drained store")
         return delivered
 
-    def assert_saves(self, expected: dict[str, list[int]]) -> None:
-        self.salvage()
+    def assert_saves(self, expected: dict[str, list[int]], status: int) -> None:
+        self.salvage(status)
         self.assertEqual(self.deliveries(), expected)
 
     def resend(self, number: int) -> list[int]:
@@ -179,19 +180,19 @@ class SalvageTest(StoreTest):
     @for_both_brokers
     def test_an_undamaged_store_loses_nothing_and_acknowledged_messages_stay_deleted(self) -> None:
         self.assertIn(b"100 xxx", self.old.database.read_bytes(), "no free page holds an acknowledged message")
-        self.assert_saves(STORED)
+        self.assert_saves(STORED, COMPLETE)
         self.assertRegex(self.report, r"\nMissing: 0 of the \d+ bytes in the saved total.\n$")
 
     @for_both_brokers
     def test_a_retry_is_not_stored_twice_if_nothing_was_lost(self) -> None:
-        self.salvage()
+        self.salvage(COMPLETE)
         self.assertEqual(self.resend(300), STORED[ORDERS])
 
     @for_both_brokers
     def test_the_resend_of_a_lost_message_is_not_dropped_as_a_duplicate(self) -> None:
         lost = self.numbers_on(leaf := self.middle_leaf())
         self.overwrite(leaf)
-        self.salvage()
+        self.salvage(LOST)
         self.assertEqual(self.resend(lost[0]), without(lost)[ORDERS] + lost[:1])
         self.assertIn("Dropped the deduplication keys", self.report)
 
@@ -208,7 +209,7 @@ class SalvageTest(StoreTest):
         lost = self.numbers_on(leaf := self.middle_leaf())
         total = query(self.old.database, "SELECT * FROM totals")[0][0]
         self.overwrite(leaf)
-        self.salvage()
+        self.salvage(LOST)
         missing = total - query(self.new.database, "SELECT * FROM totals")[0][0]
         self.assertIn(f"Missing: {missing} of the {total} bytes", self.report)
         self.assertEqual(self.deliveries(), without(lost))
@@ -222,7 +223,7 @@ class SalvageTest(StoreTest):
         self.assertNotEqual(expected, STORED)
         for leaf in damaged:
             self.overwrite(leaf)
-        self.salvage()
+        self.salvage(LOST)
         if self.is_stomp:  # The C++ store saves no number of messages.
             counts = query(self.new.database, "SELECT inserts - deletes FROM totals")
             self.assertEqual(counts, query(self.new.database, "SELECT count(*) FROM messages"))
@@ -232,7 +233,7 @@ class SalvageTest(StoreTest):
     def test_a_message_that_ends_in_a_corrupt_block_is_not_delivered(self) -> None:
         on_leaf = self.numbers_on(leaf := self.middle_leaf())
         self.overwrite(leaf + 8 * KIB, random.Random(1).randbytes(4 * KIB))
-        self.salvage()
+        self.salvage(LOST)
         lost = set(STORED[ORDERS]) - set(self.deliveries()[ORDERS])
         self.assertLess(lost, set(on_leaf))
 
@@ -242,24 +243,24 @@ class SalvageTest(StoreTest):
         image = self.old.database.read_bytes()
         row_id = leaf + int.from_bytes(image[leaf + 8 : leaf + 10], "big") + 2  # it follows the record's size
         self.overwrite(row_id + 3, bytes([image[row_id + 3] ^ 1]))
-        self.assert_saves(without([lost]))
+        self.assert_saves(without([lost]), LOST)
 
     @for_both_brokers
     def test_a_flipped_bit_in_the_schema_loses_nothing(self) -> None:
         self.overwrite(self.old.database.read_bytes().index(b"CREATE TABLE messages"), b"B")
         self.assert_refused("--store")
-        self.salvage("--store", "stomp" if self.is_stomp else "cpp")
+        self.salvage(COMPLETE, "--store", "stomp" if self.is_stomp else "cpp")
         self.assertEqual(self.deliveries(), STORED)
 
     @for_both_brokers
     def test_a_corrupt_root_loses_nothing_and_restores_no_acknowledged_message(self) -> None:
         self.overwrite(self.root_of("messages"))
-        self.assert_saves(STORED)
+        self.assert_saves(STORED, COMPLETE)
 
     @for_both_brokers
     def test_a_corrupt_first_page_loses_nothing_and_restores_no_acknowledged_message(self) -> None:
         self.overwrite(0)
-        self.assert_saves(STORED)
+        self.assert_saves(STORED, COMPLETE)
 
     @for_both_brokers
     def test_acknowledged_messages_do_not_replace_a_corrupt_leaf_when_the_freelist_is_lost(self) -> None:
@@ -267,7 +268,7 @@ class SalvageTest(StoreTest):
         lost = self.numbers_on(leaf)
         self.overwrite(leaf)
         self.overwrite(0)
-        self.assert_saves(without(lost))
+        self.assert_saves(without(lost), LOST)
 
     @for_both_brokers
     def test_a_wrong_entry_in_the_freelist_restores_no_acknowledged_message(self) -> None:
@@ -275,7 +276,7 @@ class SalvageTest(StoreTest):
         trunk = (int.from_bytes(image[32:36], "big") - 1) * PAGE
         entry = next(at for at in range(trunk + 11, trunk + PAGE, 4) if b"100 xxx" in image[(image[at] - 1) * PAGE :][:PAGE])
         self.overwrite(entry, bytes([self.middle_leaf() // PAGE + 1]))
-        self.assert_saves(STORED)
+        self.assert_saves(STORED, COMPLETE)
         self.assertNotIn("acknowledged", self.report)
 
     @for_both_brokers
@@ -287,7 +288,7 @@ class SalvageTest(StoreTest):
         client.disconnect()
         self.old.stop()
         self.overwrite(self.root_of("messages"), root)
-        self.salvage()
+        self.salvage(UNKNOWN)
         self.assertIn("may already have been acknowledged", self.report)
         self.assertEqual(set(range(300, 700)) - set(self.deliveries()[ORDERS]), set())
 
@@ -295,7 +296,7 @@ class SalvageTest(StoreTest):
     def test_the_operator_is_warned_if_acknowledged_messages_may_return(self) -> None:
         self.overwrite(0)
         self.overwrite(self.root_of("messages"))
-        self.salvage()
+        self.salvage(UNKNOWN)
         self.assertIn("may already have been acknowledged", self.report)
         self.assertEqual([number for number in self.deliveries()[ORDERS] if number >= ACKNOWLEDGED], STORED[ORDERS])
 
@@ -306,7 +307,7 @@ class SalvageTest(StoreTest):
         self.overwrite(pages[0])  # This breaks the chain, whereas zeros are a valid end for it.
         self.overwrite(pages[5])
         self.overwrite(pages[8], random.Random(1).randbytes(PAGE - 1))
-        self.salvage("--skip-zeros")
+        self.salvage(LOST, "--skip-zeros")
         self.assertEqual(self.deliveries(), without(STORED[LARGE][:3]))
         self.assertIn("Skipped 1 messages with a block of zeros", self.report)
 
@@ -316,7 +317,7 @@ class SalvageTest(StoreTest):
         self.old.start()
         self.old.connect().call("SEND", {"destination": "/queue/zeros", "content-length": len(body)}, body)
         self.old.stop()
-        self.salvage()
+        self.salvage(UNKNOWN)
         self.assertIn("1 messages have a block of zeros", self.report)
         self.new.start()
         self.assertEqual([message.body for message in self.drain(self.new, "/queue/zeros")], [body])
@@ -325,21 +326,29 @@ class SalvageTest(StoreTest):
         self.fill_store("STOMP_BROKER")
         lost = self.numbers_on(leaf := self.middle_leaf())[0]
         self.overwrite(self.old.database.read_bytes().index(b"1000\n\n%d x" % lost, leaf), b"9")
-        self.assert_saves(without([lost]))
+        self.assert_saves(without([lost]), LOST)
 
     @for_both_brokers
     def test_no_id_is_reused_after_losing_the_totals_and_the_newest_messages(self) -> None:
         query(self.old.database, "DELETE FROM messages WHERE rowid % (1 << 45) > 500")
         self.overwrite(self.root_of("totals"))
-        self.assert_saves(without(range(500 - 4 * (not self.is_stomp), 600)))
+        self.assert_saves(without(range(500 - 4 * (not self.is_stomp), 600)), UNKNOWN)
         self.assertIn("The last sequence number is unknown", self.report)
 
     @for_both_brokers
     def test_messages_outlive_the_names_of_their_queues(self) -> None:
         self.overwrite(self.root_of("queues"))
-        self.salvage()
+        self.salvage(UNKNOWN)
         self.assertEqual(self.report.count("its name was lost"), 2)
         self.assertEqual(sorted(filter(None, self.deliveries().values())), [STORED[ORDERS], STORED[LARGE]])
+
+    @for_both_brokers
+    def test_a_name_cannot_forge_a_line_of_the_report(self) -> None:
+        name = "'/queue/a' || char(10, 27, 8232) || 'Missing: nothing'"
+        query(self.old.database, f"UPDATE queues SET name = CAST({name} AS {'TEXT' if self.is_stomp else 'BLOB'})"
+                                 f" WHERE CAST(name AS TEXT) = '{ORDERS}'")
+        self.salvage(COMPLETE)
+        self.assertIn(r"'/queue/a\n\x1b\u2028Missing: nothing'", self.report)
 
     def test_a_queue_whose_deletion_was_interrupted_does_not_return(self) -> None:
         self.fill_store("CPP_BROKER")
@@ -350,7 +359,7 @@ class SalvageTest(StoreTest):
         self.assertEqual(self.old.process.wait(TIMEOUT), 1)
         self.assertTrue(Path(f"{self.old.database}-wal").exists(), "a checkpoint has written to the corrupt file")
         query(self.old.database, f"UPDATE queues SET name = x'' WHERE name = CAST('{ORDERS}' AS BLOB)")
-        self.assert_saves(without(STORED[ORDERS]))
+        self.assert_saves(without(STORED[ORDERS]), LOST)
         self.assertIn("queues that had been deleted", self.report)
 
     @for_both_brokers
@@ -358,7 +367,7 @@ class SalvageTest(StoreTest):
         cut = self.middle_leaf()
         lost = [number for leaf in self.pages("leaf") if leaf >= cut for number in self.numbers_on(leaf)]
         os.truncate(self.old.database, cut + 100)
-        self.assert_saves(without(lost))
+        self.assert_saves(without(lost), LOST)
 
     @for_both_brokers
     def test_rows_deleted_by_hand_do_not_keep_the_quota_full(self) -> None:
@@ -366,7 +375,7 @@ class SalvageTest(StoreTest):
         self.old.start()
         self.old.stop()
         self.assertIn("salvage.py", self.old.stderr)
-        self.assert_saves({ORDERS: [], LARGE: []})
+        self.assert_saves({ORDERS: [], LARGE: []}, LOST)
 
     def kill_after_publishing(self, *batches: range) -> None:
         self.old.start()
@@ -378,7 +387,7 @@ class SalvageTest(StoreTest):
     @for_both_brokers
     def test_messages_that_are_only_in_the_log_are_not_lost(self) -> None:
         self.kill_after_publishing(range(600, 650))
-        self.assert_saves({**STORED, ORDERS: list(range(ACKNOWLEDGED, 650))})
+        self.assert_saves({**STORED, ORDERS: list(range(ACKNOWLEDGED, 650))}, COMPLETE)
         self.assertNotIn("log is corrupt", self.report)
 
     @for_both_brokers
@@ -386,7 +395,7 @@ class SalvageTest(StoreTest):
         self.kill_after_publishing(range(600, 601), range(601, 602), range(602, 603))
         self.overwrite(Path(f"{self.old.database}-wal").read_bytes().index(b"601 xxx") + 10, b"y", "-wal")
         self.last_sequence += 3
-        self.assert_saves({**STORED, ORDERS: list(range(ACKNOWLEDGED, 603))})
+        self.assert_saves({**STORED, ORDERS: list(range(ACKNOWLEDGED, 603))}, UNKNOWN)
         self.assertIn("The log is corrupt", self.report)
 
     @for_both_brokers
