@@ -71,7 +71,7 @@ class Queues {
         if (!queue || core_.is_stopping) return refuse(confirm);
         const std::uint64_t missing = core_.group.queue_missing_messages(id);
         core_.group.skip_missing(id);
-        log_warning("queue " + queue->name + ": skipping " + std::to_string(missing) + " missing messages");
+        log_warning("queue " + for_log(queue->name) + ": skipping " + std::to_string(missing) + " missing messages");
         sweeper_.recount([this, confirm](Outcome outcome) {
             if (outcome != Outcome::stored) return core_.answer(confirm, outcome);
             transients_.recount([this, confirm](Outcome of_spills) { core_.answer(confirm, of_spills); });

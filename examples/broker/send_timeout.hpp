@@ -69,7 +69,7 @@ class SendTimeout {
         std::set<std::string> names;
         for (const auto& [consumer, window] : connection.windows) {
             const auto queue = core_.find(window->queue);
-            if (!window->is_empty()) names.insert(queue ? '"' + queue->name + '"' : "a deleted queue");
+            if (!window->is_empty()) names.insert(queue ? for_log(queue->name) : "a deleted queue");
         }
         std::string list;
         for (std::size_t count = 0; count < max_logged_queues && !names.empty(); ++count) {

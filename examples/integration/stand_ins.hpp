@@ -4,6 +4,7 @@
 
 #include "paging.hpp"
 
+#include <format>
 #include <iostream>
 #include <map>
 #include <mutex>
@@ -30,7 +31,7 @@ class Loop : public Dispatcher {
     ~Loop() override { ::close(wake_fd_); }
 
     void wake() override { eventfd_write(wake_fd_, 1); }
-    void log_error(const std::string& queue, const char* text) override { std::cerr << queue << ": " << text << '\n'; }
+    void log_error(const std::string& queue, const char* text) override { std::cerr << std::format("queue {:?}: {}\n", queue, text); }
 
     /// Sleeps until a wake-up or the next tick, and returns whether that tick is due.
     bool sleep() {

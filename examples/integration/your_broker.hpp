@@ -27,7 +27,7 @@ using Sequence = std::uint64_t;
 struct Dispatcher {
     virtual ~Dispatcher() = default;
     virtual void wake() = 0; // ends the event loop's current or next sleep; any thread may call it
-    // Rate-limit it for each queue, because an outage fails the reads of all of them.
+    // Escape the name, which a client may have chosen. Rate-limit each queue, because an outage fails the reads of all.
     virtual void log_error(const std::string& queue, const char* text) = 0;
 };
 

@@ -54,7 +54,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has stopped at committed messages that its store does not return (at least {{ $value | humanize }})'
+          summary: 'Queue {{ $labels.queue | printf "%q" }} of group {{ $labels.group }} has stopped at committed messages that its store does not return (at least {{ $value | humanize }})'
 
       # A request has been blocked for over 10 seconds. Keep this threshold well below your producers' timeout, or they
       # will time out before the alert can fire.
@@ -133,7 +133,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has been stalled for {{ $value | humanizeDuration }} on a store {{ $labels.cause }}'
+          summary: 'Queue {{ $labels.queue | printf "%q" }} of group {{ $labels.group }} has been stalled for {{ $value | humanizeDuration }} on a store {{ $labels.cause }}'
 
       # A queue has no memory for further messages and its consumers acknowledge none, as when a batch does not fit.
       # False alarm: jobs that take over five minutes, with a prefetch that does not fit in memory. Raise the 300 for
@@ -143,7 +143,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has been stalled for {{ $value | humanizeDuration }} waiting for memory'
+          summary: 'Queue {{ $labels.queue | printf "%q" }} of group {{ $labels.group }} has been stalled for {{ $value | humanizeDuration }} waiting for memory'
 
       # A queue's consumers have acknowledged nothing for five minutes: they hang, reject everything or keep crashing.
       # Do not add `for`: its timer would restart whenever another queue becomes the longest stall, which would hide a
@@ -155,7 +155,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Queue {{ $labels.queue }} of group {{ $labels.group }} has had no acknowledgement for at least {{ $value | humanizeDuration }}'
+          summary: 'Queue {{ $labels.queue | printf "%q" }} of group {{ $labels.group }} has had no acknowledgement for at least {{ $value | humanizeDuration }}'
 
       # Detects backpressure even if producers time out, are rejected or pause instead of waiting. The threshold is 96 %
       # because store reads alone stop at 95 %. A full write budget means that the store is down or cannot keep up.

@@ -3,8 +3,10 @@
 #define EXAMPLE_STORE_ERRORS_HPP
 
 #include <cstdio>
+#include <format>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 
 namespace example {
 
@@ -27,6 +29,10 @@ struct Unstorable : DatabaseError {
 inline constexpr const char* salvage_advice =
     "; stop the broker, and copy its readable messages to a new file with salvage.py (see \"A corrupt store\" in "
     "examples/store/README.md)";
+
+/// Quotes text that a client may have chosen, such as a queue's name. It escapes control characters and invalid UTF-8, so
+/// that the text can neither forge a line of the log nor control a terminal.
+inline std::string for_log(std::string_view text) { return std::format("{:?}", text); }
 
 /// Stands in for your logger. Any thread may call it.
 inline void (*log_error)(const char* operation, const char* reason) = [](const char* operation, const char* reason) {

@@ -90,6 +90,20 @@ TEST_CASE("a_connection_that_is_slow_to_close_times_out_only_once") {
     CHECK_EQUAL(rig.closed, 1);
 }
 
+TEST_CASE("a_send_timeout_or_a_failed_delivery_cannot_forge_a_line_of_the_log") {
+    ClosingRig rig(1ms);
+    rig.restart();
+    rig.publish(forging_name, order(1));
+    rig.wait_for_stored(1);
+    const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 2);
+    rig.connect(forging_name, 1, [](std::uint64_t, const Body&) {}, 1);
+    wait_until([&] { return rig.closed == 1; });
+    CHECK(rig.has_logged("it holds messages of " + logged_forging_name + "\n"));
+    rig.connect(forging_name, 1, [](std::uint64_t, const Body&) { throw std::runtime_error("bad header a\nb"); }, 2);
+    rig.wait_for_log("bad header");
+    CHECK(rig.has_logged(R"(delivery: "bad header a\nb")"));
+}
+
 TEST_CASE("a_delivery_that_throws_does_not_block_its_connection") {
     Rig rig;
     restart_with_unsent_limit(rig, 1, 0);

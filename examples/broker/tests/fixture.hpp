@@ -23,6 +23,10 @@ inline Body order(int number, std::size_t bytes = 1000) {
     return make_body(std::to_string(number), std::string(bytes, static_cast<char>(number)));
 }
 
+// It ends a quotation and a line, clears a terminal, and has a null character, a Unicode line break and invalid UTF-8.
+inline const std::string forging_name = std::string("ü\"\r\nforged\x1b[2J") + '\0' + "\u2028\xff";
+inline const std::string logged_forging_name = R"("ü\"\r\nforged\u{1b}[2J\u{0}\u{2028}\x{ff}")";
+
 enum class Acks { all, none };
 
 // Any thread may call it.

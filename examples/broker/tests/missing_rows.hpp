@@ -35,11 +35,23 @@ inline void expect_nothing_stored(Rig& rig) {
 TEST_CASE("missing_rows_are_logged_with_their_queue_and_stop_no_other") {
     Rig rig;
     stop_at_lost_rows(rig);
-    CHECK(Rig::has_logged("read: queue q: "));
+    CHECK(Rig::has_logged("read: queue \"q\": "));
     rig.subscribe("other");
     publish_orders(rig, "other", 1, 300);
     rig.expect_deliveries("other", 1, 300);
     CHECK_EQUAL(rig.take_deliveries("q", 0).size(), 0);
+}
+
+TEST_CASE("the_name_of_a_stopped_queue_cannot_forge_a_line_of_the_log") {
+    Rig rig;
+    publish_orders(rig, forging_name, 1, 300);
+    rig.wait_for_stored(300);
+    rig.lose_rows(201, 205);
+    rig.subscribe(forging_name);
+    wait_for_stop(5);
+    CHECK(Rig::has_logged("read: queue " + logged_forging_name + ": "));
+    CHECK(skip_and_wait(rig, forging_name) == Outcome::stored);
+    CHECK(Rig::has_logged("warning: queue " + logged_forging_name + ": skipping"));
 }
 
 TEST_CASE("missing_rows_that_reappear_are_delivered_without_a_skip") {
@@ -57,7 +69,7 @@ TEST_CASE("missing_rows_no_longer_stop_their_queue_or_count_as_stored_after_a_sk
     Rig rig;
     stop_at_lost_rows(rig);
     CHECK(skip_and_wait(rig, "q") == Outcome::stored);
-    CHECK(Rig::has_logged("warning: queue q: skipping 5 missing messages"));
+    CHECK(Rig::has_logged("warning: queue \"q\": skipping 5 missing messages"));
     rig.expect_deliveries("q", 206, 300);
     expect_nothing_stored(rig);
 }

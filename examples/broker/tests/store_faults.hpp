@@ -267,7 +267,7 @@ TEST_CASE("an_invalid_page_does_not_end_the_broker") {
     restart_with_backlog(rig, 30);
     rig.replace_table("SELECT * FROM hidden UNION ALL SELECT * FROM hidden");
     rig.subscribe("q");
-    rig.wait_for_log(std::string("read: queue q: ") + qc_status_string(QC_ERR_STORE));
+    rig.wait_for_log(std::string("read: queue \"q\": ") + qc_status_string(QC_ERR_STORE));
     rig.restore_table();
     rig.expect_deliveries("q", 1, 30);
     wait_until([&] { return rig.count_rows() == 0; });

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <random>
 #include <set>
+#include <sstream>
 
 using namespace integration;
 using Reply = Paging::Reply;
@@ -376,6 +377,14 @@ TEST_CASE("competing_consumers_take_turns_across_pulls") {
         rig.step();
     }
     CHECK_EQUAL(rig.sockets.clients[2].unsent.size(), 3);
+}
+
+TEST_CASE("a_name_cannot_forge_a_line_of_the_log") {
+    const std::ostringstream log;
+    std::streambuf* terminal = std::cerr.rdbuf(log.rdbuf());
+    Loop().log_error("a\nforged\x1b", "failed");
+    std::cerr.rdbuf(terminal);
+    CHECK(log.str() == "queue \"a\\nforged\\u{1b}\": failed\n");
 }
 
 TEST_CASE("a_disconnect_redelivers_to_an_idle_consumer_and_a_late_write_is_ignored") {

@@ -192,7 +192,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {group: '1', cause: read, queue: orders, severity: critical}
-            exp_annotations: {summary: Queue orders of group 1 has been stalled for 6m 0s on a store read}
+            exp_annotations: {summary: Queue "orders" of group 1 has been stalled for 6m 0s on a store read}
 
   - name: the alert for a stalled consumer names the queue
     interval: 1m
@@ -203,7 +203,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {group: '1', queue: orders, severity: warning}
-            exp_annotations: {summary: Queue orders of group 1 has had no acknowledgement for at least 7m 0s}
+            exp_annotations: {summary: Queue "orders" of group 1 has had no acknowledgement for at least 7m 0s}
 
   - name: the alert keeps firing while one stalled queue replaces another
     interval: 1m
@@ -215,7 +215,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {group: '1', queue: second, severity: warning}
-            exp_annotations: {summary: Queue second of group 1 has had no acknowledgement for at least 10m 0s}
+            exp_annotations: {summary: Queue "second" of group 1 has had no acknowledgement for at least 10m 0s}
 
   - name: a stopped queue raises an alert until it resumes, but a brief stop and expiries that are reported late do not
     interval: 1m
@@ -228,5 +228,16 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {group: '1', queue: lossy, severity: critical}
-            exp_annotations: {summary: 'Queue lossy of group 1 has stopped at committed messages that its store does not return (at least 1)'}
+            exp_annotations: {summary: 'Queue "lossy" of group 1 has stopped at committed messages that its store does not return (at least 1)'}
       - {alertname: QueuecoreMessagesMissing, eval_time: 10m, exp_alerts: []}
+
+  - name: the name of a queue cannot forge a line of a notification
+    interval: 1m
+    input_series:
+      - {series: 'queuecore_group_longest_stall_seconds{group="1", cause="memory", queue="a\nresolved\x1b"}', values: 600x20}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: QueuecoreQueueWaitsForMemory
+        exp_alerts:
+          - exp_labels: {group: '1', cause: memory, queue: "a\nresolved\e", severity: warning}
+            exp_annotations: {summary: 'Queue "a\nresolved\x1b" of group 1 has been stalled for 10m 0s waiting for memory'}
