@@ -68,15 +68,13 @@ int main() {
     const TemporaryFile file;
     MessageStore store(file.path());
     const queuecore::Usage memory(1 << 20); // far less than the backlog
-    Options options;
-    options.on_failure = [](const std::string& /*reason*/) { std::_Exit(1); }; // or the clients would wait indefinitely
     {
-        Broker broker(store, memory, options);
+        Broker broker(store, memory);
         std::cout << OrderSource(broker, 6000).run() << " orders confirmed\n";
     }
     OrderSink sink{"order-10000"};
     {
-        Broker broker(store, memory, options);
+        Broker broker(store, memory);
         std::cout << OrderSource(broker, 10'000).run() << " orders confirmed\n";
         broker.post([&] {
             sink.subscribe(broker, 1);

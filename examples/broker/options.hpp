@@ -29,8 +29,8 @@ struct Options {
     std::uint32_t page_messages = 0;
     /// The timeout of a store read. It should be far longer than any healthy read takes.
     std::chrono::milliseconds read_timeout{10'000};
-    /// Runs on the loop if the store has failed permanently and the broker has stopped. Close the connections and end the
-    /// process. Exiting at once loses no confirmed message; for a clean shutdown, destroy the broker on another thread.
+    /// If the store fails permanently, the broker ends the process, which loses no confirmed message. If you set this, it
+    /// stops and calls it on the loop instead. Then close the connections, and destroy the broker on another thread.
     std::function<void(const std::string& reason)> on_failure{};
     /// A connection gets no further message while more than this many bytes wait for its socket.
     std::uint64_t max_unsent_bytes = 256 << 10;

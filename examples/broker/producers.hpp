@@ -37,7 +37,7 @@ class Producers {
     ///
     /// If this returns false, stop reading publishes from the connection until `resume` runs. You may still pass on those
     /// that you have already read, and must keep reading its acknowledgements. Once the broker has stopped, `resume` never
-    /// runs, so close the connections from Options::on_failure.
+    /// runs.
     ///
     /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm, Durability durability = Durability::durable) {

@@ -45,7 +45,6 @@ int main() {
     const queuecore::Usage memory(50'000);
     ServerOptions options;
     options.write_budget = 10'000;
-    options.on_failure = [](const std::string& /*reason*/) { std::_Exit(1); }; // or the consumer would wait indefinitely
 
     std::atomic<int> confirmed{0};
     {

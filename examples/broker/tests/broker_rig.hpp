@@ -25,7 +25,7 @@ struct Rig : Fixture {
         options.max_pending_deletes = max_pending_deletes;
         options.max_unsent_bytes = max_unsent_bytes;
         options.read_timeout = read_timeout;
-        options.on_failure = [this](const std::string& /*reason*/) { failures += 1; };
+        options.on_failure = count_failure();
         owner_ = std::make_unique<Broker>(*store, memory, options);
         broker = owner_.get();
     }

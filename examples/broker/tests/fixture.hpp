@@ -113,6 +113,10 @@ class Fixture {
     Confirm count_outcome() {
         return [this](Outcome outcome) { ++(outcome == Outcome::stored ? stored : outcome == Outcome::rejected ? rejected : unknown); };
     }
+    std::function<void(const std::string&)> count_failure() {
+        if (!handles_failures) return {};
+        return [this](const std::string& /*reason*/) { failures += 1; };
+    }
     void wait_for_stored(int count) const {
         wait_until([&] { return stored + rejected + unknown >= count; });
         CHECK_EQUAL(stored, count);
@@ -152,6 +156,7 @@ class Fixture {
     std::size_t max_pending_deletes = 20'000;
     std::chrono::milliseconds read_timeout = 1h;
     std::uint64_t max_unsent_bytes = 256 << 10;
+    bool handles_failures = true;
     bool may_lose_rows = false;
     std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 

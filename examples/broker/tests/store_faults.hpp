@@ -9,6 +9,8 @@
 #include "broker_rig.hpp"
 #endif
 
+#include <sys/wait.h>
+
 inline void publish_orders(Rig& rig, const std::string& queue, int first, int last) {
     for (int number = first; number <= last; ++number) rig.publish(queue, order(number));
 }
@@ -184,6 +186,26 @@ TEST_CASE("a_permanent_error_stops_the_broker_instead_of_hanging") {
     rig.restart();
     rig.subscribe("q");
     rig.expect_deliveries("q", 1, 5);
+}
+
+TEST_CASE("a_permanent_error_ends_the_process_if_nobody_handles_it") {
+    const TemporaryFile file; // the child cannot remove its own files
+    const pid_t child = fork();
+    if (child == 0) {
+        setenv("TMPDIR", std::filesystem::path(file.path()).parent_path().c_str(), 1);
+        Rig rig;
+        rig.handles_failures = false;
+        rig.restart();
+        rig.fail_inserts("true", "a_function_of_a_later_sqlite()");
+        rig.publish("q", order(1));
+        wait_until([&] { return rig.unknown == 1; });
+        sleep(5);
+        _exit(0);
+    }
+    int status = 0;
+    CHECK_EQUAL(waitpid(child, &status, 0), child);
+    CHECK(WIFEXITED(status));
+    CHECK_EQUAL(WEXITSTATUS(status), EXIT_FAILURE);
 }
 
 TEST_CASE("a_busy_database_is_retried") {

@@ -17,8 +17,7 @@ struct Rig : Fixture {
         stop();
         connections = std::make_unique<EventLoop>();
         store.emplace(file.path(), limits);
-        const auto on_failure = [this](const std::string& /*reason*/) { failures += 1; };
-        const ServerOptions options{write_budget, max_pending_deletes, read_timeout, on_failure, max_unsent_bytes};
+        const ServerOptions options{write_budget, max_pending_deletes, read_timeout, count_failure(), max_unsent_bytes};
         server = std::make_unique<Server>(*store, memory, options);
     }
     void limit_store_to(std::uint64_t bytes) {
