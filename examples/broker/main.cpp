@@ -46,6 +46,9 @@ class OrderSource {
     std::promise<int> done_;
 };
 
+// A server also closes the socket here, and removes the connection's producer.
+void close_connection(Broker& broker, ConnectionId connection) { broker.consumers().disconnect(connection); }
+
 // Counts the orders that its consumers receive. Only the loop uses it until the broker is destroyed.
 struct OrderSink {
     void subscribe(Broker& broker, ConnectionId connection) {
@@ -56,7 +59,8 @@ struct OrderSink {
             received += 1;
             if (message.body->id == last_id) done.set_value();
         };
-        *id = broker.consumers().subscribe(broker.queues().open("orders"), 20, deliver, {}, connection);
+        const auto on_deleted = [&broker, connection] { close_connection(broker, connection); }; // or send a cancellation
+        *id = broker.consumers().subscribe(broker.queues().open("orders"), 20, deliver, on_deleted, connection);
     }
 
     std::string last_id;
@@ -69,12 +73,12 @@ int main() {
     MessageStore store(file.path());
     const queuecore::Usage memory(1 << 20); // far less than the backlog
     {
-        Broker broker(store, memory);
+        Broker broker(store, memory, [&](ConnectionId frozen) { close_connection(broker, frozen); });
         std::cout << OrderSource(broker, 6000).run() << " orders confirmed\n";
     }
     OrderSink sink{"order-10000"};
     {
-        Broker broker(store, memory);
+        Broker broker(store, memory, [&](ConnectionId frozen) { close_connection(broker, frozen); });
         std::cout << OrderSource(broker, 10'000).run() << " orders confirmed\n";
         broker.post([&] {
             sink.subscribe(broker, 1);

@@ -12,6 +12,7 @@ namespace example {
 
 /// Your server's own number for a connection, other than 0. Reuse it only after Consumers::disconnect().
 using ConnectionId = std::uint64_t;
+inline constexpr ConnectionId no_connection = 0;
 
 struct Options {
     /// The bytes of unfinished writes, in addition to the memory limit.
@@ -41,9 +42,6 @@ struct Options {
     /// A connection times out when it has had a write pending for this long without completing any, and at least half of
     /// the memory limit is in use. Allow enough time for the largest message on your slowest link.
     std::chrono::milliseconds send_timeout{30'000};
-    /// Runs once on the loop when a connection has timed out. Close its socket, discard its queued writes, and call
-    /// Consumers::disconnect(), here or in a later event. It must not throw. Without it, the timeout is only logged.
-    std::function<void(ConnectionId)> on_send_timeout{};
     /// Transient bodies that the group has evicted or released may use this percentage of the memory limit, in addition to
     /// it, until they are spilled. If they need more, the group evicts all caches that it can. It refers to the limit that
     /// the broker's own tracker has at startup.

@@ -11,9 +11,16 @@
 
 namespace example {
 
+/// Runs once on the loop when a connection has timed out. Close its socket, discard its queued writes, and call
+/// Consumers::disconnect(), here or in a later event. It must not throw.
+using OnSendTimeout = std::function<void(ConnectionId)>;
+
 class SendTimeout {
   public:
-    SendTimeout(const Core& core, const queuecore::Usage& memory) : core_(core), memory_(0, &memory) {}
+    SendTimeout(const Core& core, const queuecore::Usage& memory, OnSendTimeout close)
+        : core_(core), memory_(0, &memory), close_(std::move(close)) {
+        if (!close_) throw std::invalid_argument("on_send_timeout must not be empty");
+    }
 
     /// Call it with each delivery.
     void watch(const Connections::Pointer& connection) {
@@ -58,11 +65,9 @@ class SendTimeout {
     };
 
     void report(const Connections::Connection& connection, Milliseconds stalled_for) const {
-        const auto& close = core_.options.on_send_timeout;
         log_warning("connection " + std::to_string(connection.id) + " has completed no write for " + std::to_string(stalled_for.count()) +
-                    " ms and memory is short, " + (close ? "so it will be closed" : "but on_send_timeout is not set") +
-                    "; it holds messages of " + queues_of(connection));
-        if (close) close(connection.id);
+                    " ms and memory is short, so it will be closed; it holds messages of " + queues_of(connection));
+        close_(connection.id);
     }
 
     std::string queues_of(const Connections::Connection& connection) const {
@@ -80,6 +85,7 @@ class SendTimeout {
 
     const Core& core_;
     const queuecore::Usage memory_; // an empty child of the memory tracker, whose own handle may be destroyed first
+    const OnSendTimeout close_;
     std::vector<Watched> watched_;
     Clock::time_point last_check_ = Clock::now();
 };

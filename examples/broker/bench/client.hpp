@@ -30,12 +30,13 @@ class Client {
 
     /// Ends the program unless it gets every message once, and in order.
     void consume() {
-        consumer_ = broker_.consumers().subscribe(queue_, 100, [this](const owning::Delivery<Body>& message) { receive(message); });
+        consumer_ = broker_.consumers().subscribe(
+            queue_, 100, [this](const owning::Delivery<Body>& message) { receive(message); }, {}, no_connection);
     }
 
     /// Takes one message, and never acknowledges it.
     void hang() {
-        broker_.consumers().subscribe(queue_, 1, [](const owning::Delivery<Body>& /*message*/) {});
+        broker_.consumers().subscribe(queue_, 1, [](const owning::Delivery<Body>& /*message*/) {}, {}, no_connection);
     }
 
     /// For a client that both produces and consumes.

@@ -66,11 +66,11 @@ class Run {
         Options options;
         options.page_bytes = workload_.page_bytes;
         options.page_messages = workload_.page_messages;
-        broker_.emplace(store, memory_, options);
+        broker_.emplace(store, memory_, [](ConnectionId) {}, options);
         if (workload_.idle_queues > 0) fill_idle_queues();
         if (workload_.backlog > 0) {
             fill("queue", workload_.queues, workload_.backlog / workload_.queues, workload_.bytes);
-            broker_.emplace(store, memory_, options);
+            broker_.emplace(store, memory_, [](ConnectionId) {}, options);
             drain(store);
         } else {
             result.lag = run_live(store);

@@ -27,7 +27,7 @@ inline Cost measure_cost(const TransientWorkload& workload, std::uint64_t durabl
     Options options;
     options.disk_quota = store.capacity() - 2 * store.limits.max_message_bytes;
     std::optional<Client> idle, busy;
-    std::optional<Broker> broker(std::in_place, store, memory, options);
+    std::optional<Broker> broker(std::in_place, store, memory, [](ConnectionId) {}, options);
     const auto run_until = [&](const EventLoop::Task& start, const std::function<bool()>& is_done) {
         broker->post(start);
         for (bool has_finished = false; !has_finished; std::this_thread::sleep_for(std::chrono::milliseconds(5))) {

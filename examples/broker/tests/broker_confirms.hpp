@@ -158,14 +158,15 @@ inline void expect_short_transactions(const std::function<void(Broker&, qc_queue
     rig.store.reset();
     WatchedStore store(rig.file.path());
     const queuecore::Usage memory(64 << 20);
-    Broker broker(store, memory);
+    Broker broker(store, memory, [](ConnectionId) {});
     ConsumerId consumer = 0;
     broker.post([&] {
         const qc_queue_id queue = broker.queues().open("q");
-        consumer = broker.consumers().subscribe(queue, 60, [&, queue](const owning::Delivery<Body>& message) {
+        const auto deliver = [&, queue](const owning::Delivery<Body>& message) {
             broker.consumers().on_sent(consumer, message.sequence);
             if (message.sequence == 60) remove(broker, queue, consumer);
-        });
+        };
+        consumer = broker.consumers().subscribe(queue, 60, deliver, {}, no_connection);
     });
     wait_until([&] { return broker.disk_quota().bytes() == 0; });
     CHECK_AT_MOST(store.most_freed, Writer::max_freed_bytes + (4 << 20));

@@ -9,7 +9,7 @@
 struct ClosingRig : Rig {
     explicit ClosingRig(std::chrono::milliseconds timeout) {
         options.send_timeout = timeout;
-        options.on_send_timeout = [this](ConnectionId connection) {
+        on_send_timeout = [this](ConnectionId connection) {
             broker->consumers().disconnect(connection);
             last_closed = connection;
             closed += 1;
@@ -80,9 +80,27 @@ TEST_CASE("a_send_timeout_closes_only_a_frozen_connection_and_only_when_memory_i
     Client(rig, "0", 10).forward(1, 3);
 }
 
+template <typename... Rest>
+constexpr bool can_subscribe_with = requires(Consumers& consumers, Rest... rest) { consumers.subscribe(1, 10, Deliver(), rest...); };
+
+TEST_CASE("a_server_cannot_leave_out_what_keeps_its_clients_from_hanging") {
+    static_assert(!std::is_constructible_v<Broker, MessageStore&, queuecore::Usage&>);
+    static_assert(!std::is_constructible_v<Broker, MessageStore&, queuecore::Usage&, Options>);
+    static_assert(can_subscribe_with<EventLoop::Task, ConnectionId> && !can_subscribe_with<EventLoop::Task> && !can_subscribe_with<>);
+    Rig rig;
+    rig.on_send_timeout = nullptr;
+    std::string error;
+    try {
+        rig.restart();
+    } catch (const std::invalid_argument& refusal) {
+        error = refusal.what();
+    }
+    CHECK(error.contains("on_send_timeout"));
+}
+
 TEST_CASE("a_connection_that_is_slow_to_close_times_out_only_once") {
     ClosingRig rig(1ms);
-    rig.options.on_send_timeout = [&](ConnectionId) { rig.closed += 1; };
+    rig.on_send_timeout = [&](ConnectionId) { rig.closed += 1; };
     restart_with_cached_queues(rig, 1, 1);
     const queuecore::Reservation other_memory = rig.memory.try_acquire(rig.memory.limit() / 2);
     SharedSocket(rig, 1).subscribe("0");

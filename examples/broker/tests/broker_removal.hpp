@@ -279,7 +279,8 @@ TEST_CASE("a_consumer_learns_that_its_queue_was_deleted_unless_it_has_left") {
                 [&rig, &told, number] {
                     told.push_back(number);
                     rig.add_consumer("q", 1, [&rig](ConsumerId, const auto& message) { rig.record_delivery("q", message.body); });
-                });
+                },
+                no_connection);
         };
         subscribe(1);
         consumers.unsubscribe(subscribe(2));

@@ -26,7 +26,7 @@ struct Rig : Fixture {
         options.max_unsent_bytes = max_unsent_bytes;
         options.read_timeout = read_timeout;
         options.on_failure = count_failure();
-        owner_ = std::make_unique<Broker>(*store, memory, options);
+        owner_ = std::make_unique<Broker>(*store, memory, on_send_timeout, options);
         broker = owner_.get();
     }
     // Something else has taken most of the store's room, so it fills before the quota does.
@@ -139,6 +139,7 @@ struct Rig : Fixture {
 
     static constexpr const char* spill_suffix = ".spill/transient-messages.db";
     Options options;
+    OnSendTimeout on_send_timeout = [](ConnectionId) {};
     Broker* broker = nullptr; // stays valid for callbacks while the broker is being destroyed
     ConsumerId last_consumer = 0;
 

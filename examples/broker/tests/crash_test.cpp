@@ -43,7 +43,8 @@ class Clients {
     }
 
     void consume() {
-        consumer_ = broker_.consumers().subscribe(queue_, 50, [this](const owning::Delivery<Body>& message) { receive(message); });
+        consumer_ = broker_.consumers().subscribe(
+            queue_, 50, [this](const owning::Delivery<Body>& message) { receive(message); }, {}, no_connection);
     }
 
   private:
@@ -99,7 +100,7 @@ class Clients {
         disk::lose_every_nth_reply = 3;
     }
     MessageStore store(path, StoreLimits{4ULL << 30, std::chrono::hours(1), 1'000'000});
-    Broker broker(store, queuecore::Usage(1 << 20));
+    Broker broker(store, queuecore::Usage(1 << 20), [](ConnectionId) {});
     std::list<Clients> clients;
     broker.post([&] {
         for (int i = 0; i < queues; ++i) {

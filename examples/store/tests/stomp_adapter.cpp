@@ -82,7 +82,7 @@ class Session : public std::enable_shared_from_this<Session> {
                  text);
             broker_.consumers().on_sent(consumers_[index], message.sequence);
         };
-        consumers_.push_back(broker_.consumers().subscribe(broker_.queues().open(name), prefetch, deliver));
+        consumers_.push_back(broker_.consumers().subscribe(broker_.queues().open(name), prefetch, deliver, {}, no_connection));
     }
 
     void confirm_after_deletes(const Confirm& confirm) {
@@ -153,7 +153,7 @@ int run(const std::string& directory) {
     MessageStore store(directory + "/queues.db");
     Options options;
     options.on_failure = [](const std::string& /*reason*/) { kill(getpid(), SIGUSR1); };
-    Broker broker(store, queuecore::Usage(8 << 20), options);
+    Broker broker(store, queuecore::Usage(8 << 20), [](ConnectionId) {}, options);
     running = &broker;
     std::cout << "listening on 127.0.0.1:" << listen_on_loopback() << ",\n" << std::flush;
     int signal = 0;
