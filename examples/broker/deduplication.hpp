@@ -25,9 +25,7 @@ class Deduplication : public queuecore::Deduplicator<Reply> {
     Deduplication(const StoreLimits& limits, const qc_key& secret)
         : Deduplicator(limits.id_window, secret, options_for(limits)), secret_(secret) {}
 
-    /// A message without an ID has a key of zeros, and is never a duplicate.
     qc_key key_of(const Queue& queue, const std::string& id) {
-        if (id.empty()) return {};
         const std::uint64_t scope[] = {queue.number, queue.first_sequence}; // IDs are unique per queue
         buffer_.assign(reinterpret_cast<const char*>(scope), sizeof scope).append(id);
         return queuecore::key_from_bytes(buffer_, secret_);

@@ -39,6 +39,9 @@ class Producers {
     /// that you have already read, and must keep reading its acknowledgements. Once the broker has stopped, `resume` never
     /// runs.
     ///
+    /// A body that the broker has delivered is never a duplicate, so you can pass it on to a retry or dead-letter queue,
+    /// and back. Any other body is one if its queue has stored the same ID within the window.
+    ///
     /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm, Durability durability = Durability::durable) {
         const auto producer = producers_.find(id);
@@ -51,9 +54,10 @@ class Producers {
         Deduplication& ids = durability == Durability::transient ? transient_ids_ : deduplication_;
         const auto queue = core_.find(queue_id);
         const Ticket ticket(producer->second.line, std::move(confirm));
-        const qc_dedup_publish handle = ids.arrive(queue ? ids.key_of(*queue, body->id) : qc_key{}, id, {ticket, queue_id});
+        const bool has_key = !body->id.empty() && !body->was_delivered;
+        const qc_dedup_publish handle = ids.arrive(queue && has_key ? ids.key_of(*queue, body->id) : qc_key{}, id, {ticket, queue_id});
         std::deque<Publish>& held = producer->second.held;
-        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), ticket, ids, handle});
+        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), ticket, ids, handle, has_key});
         if (core_.is_stopping) {
             drop_held(producer->second);
             return false;
@@ -98,6 +102,7 @@ class Producers {
         Ticket ticket;
         Deduplication& ids;
         qc_dedup_publish handle;
+        bool has_key;
         queuecore::Reservation disk{}, disk_mirror{}, budget{};
     };
 
@@ -168,7 +173,7 @@ class Producers {
 
     // At max_ids, a new ID waits for an old one to expire. That can take a whole window, so it holds no bytes meanwhile.
     bool admit_id(ProducerId id, Publish& publish) {
-        if (publish.body->id.empty() || publish.ids.stats().room > 0) return true;
+        if (!publish.has_key || publish.ids.stats().room > 0) return true;
         for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->release();
         waiting_for_ids_.push_back(id);
         return false;
@@ -255,7 +260,7 @@ class Producers {
         // The bytes stay counted, until finish() or the message's delete releases them.
         for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->detach();
         core_.store_name(queue);
-        const auto key = publish.body->id.empty() ? std::nullopt : std::optional(pending.key);
+        const auto key = publish.has_key ? std::optional(pending.key) : std::nullopt;
         auto on_done = [this, id = queue.id, pending](const Insert& insert, Outcome outcome) { finish(id, insert, pending, outcome); };
         core_.writer.submit(Insert{queue.number, sequence, std::move(publish.body), key}, std::move(on_done));
     }

@@ -15,6 +15,51 @@ TEST_CASE("a_duplicate_is_not_confirmed_before_its_original") {
     CHECK_EQUAL(rig.count_rows(), 1);
 }
 
+// The worker passes on the body that it has received, and acknowledges it once that is confirmed.
+inline void move_messages(Rig& rig, const std::string& from, const std::string& to, Durability durability, int count) {
+    const int expected = rig.stored + count;
+    ProducerId producer = 0;
+    rig.run([&] {
+        producer = rig.broker->producers().add([] {}, Role::consumer);
+        rig.last_consumer = rig.add_consumer(from, 10, [&](ConsumerId consumer, const auto& message) {
+            const auto confirm = [&rig, consumer, sequence = message.sequence](Outcome outcome) {
+                rig.broker->consumers().acknowledge(consumer, sequence);
+                rig.count_outcome()(outcome);
+            };
+            rig.broker->producers().publish(producer, rig.id(to), message.body, confirm, durability);
+        });
+    });
+    rig.wait_for_stored(expected);
+    rig.run([&] { rig.broker->consumers().unsubscribe(rig.last_consumer); });
+}
+
+TEST_CASE("a_job_that_returns_to_its_queue_is_not_dropped_as_a_duplicate") {
+    for (const Durability durability : {Durability::durable, Durability::transient}) {
+        Rig rig;
+        rig.publish("work", order(1));
+        rig.wait_for_stored(1);
+        for (int round = 0; round < 2; ++round) {
+            move_messages(rig, "work", "retry", durability, 1);
+            move_messages(rig, "retry", "work", durability, 1);
+            CHECK_EQUAL(rig.broker->dedup_stats().duplicates + rig.broker->transient_dedup_stats().duplicates, 0);
+        }
+        rig.publish("work", order(1)); // the producer's own retry is still recognized
+        CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 1);
+        rig.subscribe("work");
+        rig.expect_deliveries("work", 1, 1);
+    }
+}
+
+TEST_CASE("jobs_with_the_same_id_both_reach_a_shared_dead_letter_queue") {
+    Rig rig;
+    for (const char* queue : {"a", "b"}) rig.publish(queue, make_body("1", queue));
+    rig.wait_for_stored(2);
+    rig.restart();
+    for (const char* queue : {"a", "b"}) move_messages(rig, queue, "dead", Durability::durable, 1);
+    rig.stop();
+    CHECK_EQUAL(rig.count_rows(), 2);
+}
+
 TEST_CASE("each_filtered_retry_counts_as_one_duplicate") {
     Rig rig;
     rig.run([&] { // the second copy of each durable message arrives while the first is being written
