@@ -25,8 +25,8 @@ void consume(Server& server, int expected) {
     const auto consumer = std::make_shared<Consumer>();
     consumer->prefetch = 10;
     consumer->connection = server.connect(); // further subscriptions of this client would share it
-    consumer->send = [&](std::uint64_t sequence, const Body& /*body*/) {
-        connection.post([&, sequence] {
+    consumer->send = [&](const owning::Delivery<Body>& message) {
+        connection.post([&, sequence = message.sequence] {
             server.on_sent(*consumer, sequence);     // a real connection first writes the body to its socket,
             server.acknowledge(*consumer, sequence); // and then waits for the client's acknowledgement
             if (++received == expected) done.set_value();

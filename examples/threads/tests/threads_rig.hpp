@@ -29,8 +29,8 @@ struct Rig : Fixture {
     Consumer& subscribe(const std::string& queue, Acks acks = Acks::all) {
         Consumer* consumer = consumers.emplace_back(std::make_shared<Consumer>()).get();
         consumer->prefetch = 10;
-        consumer->send = [=, this](std::uint64_t sequence, const Body& body) {
-            connections->post([=, this] {
+        consumer->send = [=, this](const owning::Delivery<Body>& message) {
+            connections->post([=, this, sequence = message.sequence, body = message.body] {
                 if (acks == Acks::all) server->acknowledge(*consumer, sequence);
                 record_delivery(queue, body);
             });
@@ -39,7 +39,8 @@ struct Rig : Fixture {
         return *consumer;
     }
     Connection connect(const std::string& queue, std::size_t prefetch, const OnDelivery& on_delivery, std::uint64_t connection = 0) {
-        const auto consumer = std::make_shared<Consumer>(Consumer{prefetch, on_delivery});
+        const auto send = [on_delivery](const owning::Delivery<Body>& message) { on_delivery(message.sequence, message.body); };
+        const auto consumer = std::make_shared<Consumer>(Consumer{prefetch, send});
         if (connection != 0) consumer->connection = send_budgets.try_emplace(connection, server->connect()).first->second;
         server->subscribe(queue, consumer);
         return {[this, consumer](std::uint64_t sequence) { server->on_sent(*consumer, sequence); },

@@ -27,6 +27,33 @@ TEST_CASE("a_reused_consumer_is_not_blocked_by_its_earlier_writes") {
     rig.expect_deliveries("q", 1, 1);
 }
 
+TEST_CASE("a_recovered_or_requeued_message_counts_as_redelivered_but_a_new_one_does_not") {
+    Rig rig;
+    restart_with_backlog(rig, 1);
+    rig.publish("q", order(2));
+    for (const int of_new_message : {0, 1}) {
+        std::array<std::atomic<std::int64_t>, 2> redeliveries{-1, -1};
+        const auto send = [&](const auto& message) { redeliveries.at(message.sequence - 1) = message.redeliveries; };
+        rig.server->subscribe("q", std::make_shared<Consumer>(Consumer{2, send}));
+        wait_until([&] { return redeliveries[1] >= 0; });
+        CHECK_EQUAL(redeliveries[0].load(), 1);
+        CHECK_EQUAL(redeliveries[1].load(), of_new_message);
+    }
+}
+
+TEST_CASE("a_subscription_that_would_get_nothing_or_everything_is_refused") {
+    Rig rig;
+    int refusals = 0;
+    for (const std::size_t prefetch : {0UZ, SIZE_MAX}) {
+        try {
+            rig.connect("q", prefetch, [](std::uint64_t, const Body&) {});
+        } catch (const std::invalid_argument&) {
+            refusals += 1;
+        }
+    }
+    CHECK_EQUAL(refusals, 2);
+}
+
 TEST_CASE("a_skip_with_a_mistyped_name_creates_no_queue") {
     Rig rig;
     CHECK(skip_and_wait(rig, "q") == Outcome::rejected);
@@ -48,7 +75,7 @@ TEST_CASE("shutdown_sends_nothing_to_a_closed_connection") {
     Rig rig;
     fill_window_with_pending_deletes(rig);
     int sent = 0;
-    rig.server->subscribe("q", std::make_shared<Consumer>(Consumer{5, [&](std::uint64_t, const Body&) { ++sent; }}));
+    rig.server->subscribe("q", std::make_shared<Consumer>(Consumer{5, [&](const auto& /*message*/) { ++sent; }}));
     rig.stop();
     CHECK_EQUAL(sent, 0);
 }
