@@ -28,6 +28,8 @@ struct Delivery {
     /// How many unacknowledged messages before this one are no longer in the log. They are reported again after a
     /// reconnect or a restart, until this delivery is acknowledged.
     std::uint64_t missed;
+    /// An earlier connection may have received it. After a restart, that is so for every recovered message.
+    bool is_redelivered;
 };
 
 class Connection {
@@ -77,11 +79,11 @@ class Connection {
         return !reading_.empty() && sender.turn == *reading_.begin() && !std::exchange(has_exceeded_limit_, true);
     }
 
-    void send(SubscriptionId subscription, Row row, std::uint64_t missed) {
+    void send(SubscriptionId subscription, Row row, std::uint64_t missed, bool is_redelivered) {
         const Message& message = *unsent_.emplace_back(std::move(row.body));
         unsent_bytes_ += message.memory.bytes();
         memory_.begin_send(message);
-        send_({subscription, row.sequence, message, missed});
+        send_({subscription, row.sequence, message, missed, is_redelivered});
     }
 
     void renew_turn(Sender& sender) { sender.turn = ++last_turn_; }

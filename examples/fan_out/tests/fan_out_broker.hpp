@@ -12,6 +12,7 @@
 struct Server {
     explicit Server(const std::string& path, const fan_out::Options& options = {}) : broker(path, memory, options) {
         const auto send = [this](const fan_out::Delivery& delivery) {
+            if (delivery.is_redelivered) redelivered += delivery.message.text;
             received += std::to_string(delivery.subscription) + ':' + delivery.message.text;
             received += delivery.missed > 0 ? '-' + std::to_string(delivery.missed) + ' ' : " ";
         };
@@ -50,7 +51,7 @@ struct Server {
     }
 
     queuecore::Usage memory{1 << 20};
-    std::string received;
+    std::string received, redelivered;
     fan_out::Broker broker;
     fan_out::Topics& topics = broker.topics();
     fan_out::Connection* connection = nullptr;
@@ -119,6 +120,23 @@ TEST_CASE("missed_messages_are_reported_until_acknowledged_even_after_restarts")
     server.emplace(file.path(), options).attach();
     server->fill(1);
     server->ack(7); // an empty log keeps its numbering
+}
+
+TEST_CASE("redeliveries_are_flagged_after_a_reconnect_and_a_restart") {
+    const example::TemporaryFile file;
+    std::optional<Server> server(file.path());
+    server->fill(2);
+    server->attach();
+    server->expect("1:1 1:2 ");
+    CHECK(server->redelivered.empty());
+    server->ack(1);
+    server->attach();
+    server->expect("1:2 ");
+    CHECK(server->redelivered == "2");
+    server.emplace(file.path()).attach();
+    server->run([&] { server->topics.publish("t", "3"); });
+    server->expect("1:2 1:3 ");
+    CHECK(server->redelivered == "2");
 }
 
 TEST_CASE("a_deleted_backlog_neither_delays_confirms_nor_stays_on_disk") {
