@@ -25,13 +25,15 @@ class Topics {
 
     /// Creates a durable subscription to the messages that are published from now on, unless it exists with this filter.
     /// A filter is the name of a topic, or "a/b/#" for all names that start with "a/b/", or "#" for all topics.
-    /// Names have 1 to 255 bytes, and may contain any character except '#'.
+    /// Names have 1 to 255 bytes, and may contain any character except '#'. MQTT's wildcard '+' is not supported, so a
+    /// new subscription is refused if that is a whole level of its filter.
     void subscribe(SubscriptionId id, const std::string& filter) {
         const bool is_wildcard = filter.substr(filter.rfind('/') + 1) == "#";
         if (filter != "#") check_name(is_wildcard ? filter.substr(0, filter.size() - 1) : filter);
         if (const auto found = subscribers_.find(id); found != subscribers_.end()) {
             return require(found->second.log.filter == filter, "the subscription exists with a different filter");
         }
+        require(!('/' + filter + '/').contains("/+/"), "the wildcard '+' is not supported");
         const auto found = filters_.find(filter);
         const Log& log = found != filters_.end() ? *found->second : add(SavedLog{last_log_ + 1, filter});
         add(SavedSubscription{id, log.id, Position::at(log.last + 1)});

@@ -88,7 +88,8 @@ TEST_CASE("bad_input_is_refused_and_changes_nothing") {
     server.fill(1);
     server.attach();
     server.run([&] {
-        for (const char* filter : {"", "a#", "#/a", "a/#/#"}) CHECK(is_refused([&] { server.topics.subscribe(2, filter); }));
+        for (const char* filter : {"", "a#", "#/a", "a/#/#", "+", "+/a", "a/+", "a/+/#"})
+            CHECK(is_refused([&] { server.topics.subscribe(2, filter); }));
         CHECK(is_refused([&] { server.topics.subscribe(1, "other"); }));
         CHECK(is_refused([&] { server.topics.publish("#", "x"); }));
         CHECK(is_refused([&] { server.topics.publish("t", std::string(2 << 20, 'x')); }));
@@ -98,6 +99,19 @@ TEST_CASE("bad_input_is_refused_and_changes_nothing") {
         server.topics.publish("t", "2");
     });
     server.expect("1:1 1:2 ");
+}
+
+TEST_CASE("a_stored_subscription_with_a_refused_filter_still_drains") {
+    const example::TemporaryFile file;
+    Server(file.path()).fill(1);
+    example::Sqlite(file.path()).run("UPDATE logs SET filter = 'a/+'");
+    Server server(file.path());
+    server.run([&] {
+        server.topics.subscribe(1, "a/+");
+        server.topics.subscribe(2, "c++/a+"); // this is no wildcard
+    });
+    server.attach();
+    server.expect("1:1 ");
 }
 
 TEST_CASE("missed_messages_are_reported_until_acknowledged_even_after_restarts") {
