@@ -129,8 +129,8 @@ Options parse_options(int count, char** arguments) {
     app.add_option("DIRECTORY", options.folder,
                    "Output directory for index.html, the page with charts, such as ./out.\n"
                    "Defaults to the incident's name, or to \"incidents\" for all three")
-        ->check(matches(R"(\.\.?|.*/.*)", "an incident or a path. " + the_incidents +
-                                              "\nWrite a directory with a slash, as in ./out, and a unit without a space, as in 2min."));
+        ->check(matches(R"(\.\.?|\.{0,2}/.*)", "an incident or a path. " + the_incidents +
+                                                   "\nStart a directory with ./ or /, and write a unit without a space, as in 2min."));
     app.add_option("--json", options.json_file,
                    "Also write the results as JSON. If FILE is -, the JSON goes to\nstandard output and the text to standard error")
         ->type_name("FILE");
