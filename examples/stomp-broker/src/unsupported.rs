@@ -32,7 +32,9 @@ pub fn check_destination(destination: &str) -> Result {
 
 /// Knows the headers of ActiveMQ, Artemis and RabbitMQ. Some clients send them with values that ask for nothing.
 fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static str> {
-    let is_on = !value.eq_ignore_ascii_case("false") && !value.parse().is_ok_and(|number: f64| number <= 0.0);
+    let number = value.parse::<f64>().ok();
+    let is_on = !value.eq_ignore_ascii_case("false") && !number.is_some_and(|number| number <= 0.0);
+    let is_true = value.eq_ignore_ascii_case("true");
     Some(match (command, name) {
         (_, "transaction") => "transactions",
 
@@ -40,7 +42,7 @@ fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static 
         ("SEND", "expiration") => "expiry", // in RabbitMQ, 0 expires a message that no consumer is waiting for
         ("SEND", "x-delay" | "_AMQ_SCHED_DELIVERY") if is_on => "scheduled delivery",
         ("SEND", _) if is_on && name.starts_with("AMQ_SCHEDULED_") => "scheduled delivery",
-        ("SEND", "priority") if matches!(value.parse(), Ok(1..=3 | 5..=u8::MAX)) => "priorities", // JMS defaults to 4
+        ("SEND", "priority") if is_on && number.is_some_and(|level| level != 4.0) => "priorities", // JMS defaults to 4
         ("SEND", "reply-to") if value.starts_with("/temp-") => "a temporary destination",
         ("SEND", "JMSXGroupID" | "_AMQ_GROUP_ID") => "message groups",
         ("SEND", "_AMQ_LVQ_NAME") => "a last-value queue",
@@ -48,9 +50,8 @@ fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static 
 
         ("SUBSCRIBE", "selector") => "selectors",
         ("SUBSCRIBE", "browser") if is_on => "browsing",
-        ("SUBSCRIBE", "activemq.exclusive" | "exclusive") if is_on => "an exclusive consumer",
-        ("SUBSCRIBE", "activemq.priority" | "x-priority") if is_on => "consumer priorities",
-        ("SUBSCRIBE", "auto-delete") if is_on => "a temporary destination",
+        ("SUBSCRIBE", "activemq.exclusive") if is_on => "an exclusive consumer",
+        ("SUBSCRIBE", "activemq.priority" | "x-priority") if number != Some(0.0) => "consumer priorities",
 
         // These describe the queue, which either command can create.
         ("SEND" | "SUBSCRIBE", _) => match name {
@@ -58,7 +59,8 @@ fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static 
             "x-max-length" | "x-max-length-bytes" => "a length limit",
             "x-dead-letter-exchange" | "x-dead-letter-routing-key" => "a dead-letter queue",
             "x-max-priority" if is_on => "priorities",
-            "x-single-active-consumer" if is_on => "an exclusive consumer",
+            "x-single-active-consumer" | "exclusive" if is_true => "an exclusive consumer",
+            "auto-delete" if is_true => "a temporary destination",
             "x-queue-type" if value == "stream" => "a stream",
             "destination-type" | "subscription-type" if value == "MULTICAST" => "topics",
             _ => return None,

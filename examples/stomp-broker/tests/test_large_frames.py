@@ -1,6 +1,7 @@
 """Large frames in transit stay within their budget, arrive unchanged, and let no client block another."""
 
 import contextlib
+import os
 import random
 import resource
 import select
@@ -25,14 +26,16 @@ def random_frame(queue: str, number: int, size: int = MIB) -> bytes:
 
 
 def spilled_bytes(broker: Broker) -> int:
-    (file,) = (path for path in Path(f"/proc/{broker.process.pid}/fd").iterdir() if is_deleted(path))
-    return file.stat().st_size
+    for descriptor in Path(f"/proc/{broker.process.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # a connection has just closed
+            if (path := descriptor.readlink()).parent == broker.data.resolve() and path.name.endswith("(deleted)"):
+                return descriptor.stat().st_size
+    return 0
 
 
-def is_deleted(descriptor: Path) -> bool:
-    with contextlib.suppress(FileNotFoundError):  # a connection has just closed
-        return descriptor.readlink().name.endswith("(deleted)")
-    return False
+def cpu_seconds(broker: Broker) -> float:
+    user, system = Path(f"/proc/{broker.process.pid}/stat").read_text().split()[13:15]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 class LargeFrameTest(BrokerTest):
@@ -59,7 +62,7 @@ class LargeFrameTest(BrokerTest):
 
 
 class ThousandConnections(LargeFrameTest):
-    """The broker has its default limits, and 1 GiB of address space."""
+    """The broker has its default limits, and 1 GiB of address space. The tests need 2 GB of free temporary space."""
 
     def setUp(self) -> None:
         limits = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -91,6 +94,7 @@ class ThousandConnections(LargeFrameTest):
             producer.close()
         while spilled_bytes(self.broker):
             time.sleep(0.01)
+        self.assert_memory_bounded(self.broker)  # the broker has now read all of the frames
 
     def test_consumers_that_do_not_read_neither_exhaust_the_memory_nor_lose_their_frames(self) -> None:
         """Each one unsubscribes while its frame is on the way, so that a few messages are enough for all."""
@@ -173,11 +177,15 @@ class Budgets(LargeFrameTest):
     def test_without_room_to_spill_a_stalled_consumer_is_disconnected_instead_of_blocking_deliveries(self) -> None:
         broker, queue = self.start_broker(memory=MIB), new_queue()
         producer = broker.connect()
-        for number in range(5):
+        for number in range(7):
             producer.write(random_frame(queue, number))
             producer.expect("RECEIPT")
         resource.prlimit(broker.process.pid, resource.RLIMIT_FSIZE, (10_000, 10_000))
-        stalled = [self.stalled_consumer(broker, queue) for _ in range(5)]
-        self.assertIn("redelivered", broker.connect().subscribe(queue).receive().headers)
+        cpu_before = cpu_seconds(broker)
+        stalled = [self.stalled_consumer(broker, queue) for _ in range(7)]
+        consumer = broker.connect().subscribe(queue)
+        while "redelivered" not in consumer.receive().headers:
+            pass
+        self.assertLess(cpu_seconds(broker) - cpu_before, 1, "the broker has been spinning during the pause")
         self.assertEqual(self.assert_intact(stalled[0]), 0)
         self.assertIn("cannot buffer a large frame", broker.stderr)

@@ -53,6 +53,9 @@ class Unsupported(ProtocolTest):
             ("SUBSCRIBE", "selector", "false", "selectors"),
             ("SUBSCRIBE", "browser", "True", "browsing"),
             ("SUBSCRIBE", "activemq.exclusive", "true", "exclusive consumer"),
+            ("SUBSCRIBE", "x-priority", -5, "consumer priorities"),
+            ("SEND", "auto-delete", "true", "temporary destination"),
+            ("SEND", "priority", 300, "priorities"),
             ("SUBSCRIBE", "x-message-ttl", 0, "expiry"),
             ("SUBSCRIBE", "x-dead-letter-routing-key", "dead", "dead-letter queue"),
         ):

@@ -37,8 +37,8 @@ impl Broker {
             let Some(queue) = self.queues.next_due() else { break };
             self.serve(queue)?;
         }
-        let (is_due, room, ready) =
-            (self.queues.has_due(), self.large_copies.admit_owned(0), self.queues.group.ready());
+        let (is_due, ready) = (self.queues.has_due(), self.queues.group.ready());
+        let room = self.large_copies.admit_owned(1); // a request for 0 bytes would never wait
         Ok(async move { if is_due { drop(room.await) } else { ready.await } })
     }
 

@@ -2,7 +2,8 @@
 //! and a MESSAGE that does not fit into its socket.
 //!
 //! Such a frame is kept in parts. A part stays in memory if its budget has room, and is spilled to a file otherwise.
-//! Nothing ever waits for a budget, so a client that stalls cannot block another, and workers cannot deadlock.
+//! Nothing ever waits for a budget, so stalled clients block nobody and workers cannot deadlock. If the disk has no room
+//! either, `connection` ends the frame with an error or a timeout.
 
 mod spill_file;
 
