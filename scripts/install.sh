@@ -30,7 +30,5 @@ mkdir -p "$root/$libdir/pkgconfig"
 sed "s|@VERSION@|$version|; s|@INCLUDE_FROM_LIB@|$(realpath -ms --relative-to="/$libdir" /include)|" \
     cmake/queuecore.pc.in >"$root/$libdir/pkgconfig/queuecore.pc"
 # The dynamic linker finds the system's libraries through a cache, which only root can update.
-case $(realpath "$root/") in
-/ | /usr | /usr/local) [[ $(id -u) != 0 ]] || ldconfig ;;
-esac
+if [[ $(id -u) == 0 && ($root/ -ef / || $root/ -ef /usr || $root/ -ef /usr/local) ]]; then ldconfig; fi
 echo "Installed queuecore $version in $root"
