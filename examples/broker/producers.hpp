@@ -11,6 +11,7 @@
 #define EXAMPLE_BROKER_PRODUCERS_HPP
 
 #include "deduplication.hpp"
+#include "delivered_body.hpp"
 #include "ticket.hpp"
 #include "transients.hpp"
 
@@ -39,8 +40,8 @@ class Producers {
     /// that you have already read, and must keep reading its acknowledgements. Once the broker has stopped, `resume` never
     /// runs.
     ///
-    /// A body that the broker has delivered is never a duplicate, so you can pass it on to a retry or dead-letter queue,
-    /// and back. Any other body is one if its queue has stored the same ID within the window.
+    /// The `Body` of a delivery is never a duplicate, so a consumer can pass it on to a retry or dead-letter queue, and
+    /// back. Any other body is one if its queue has stored the same ID within the window.
     ///
     /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm, Durability durability = Durability::durable) {
@@ -54,7 +55,7 @@ class Producers {
         Deduplication& ids = durability == Durability::transient ? transient_ids_ : deduplication_;
         const auto queue = core_.find(queue_id);
         const Ticket ticket(producer->second.line, std::move(confirm));
-        const bool has_key = !body->id.empty() && !body->was_delivered;
+        const bool has_key = !body->id.empty() && !was_delivered(body);
         const qc_dedup_publish handle = ids.arrive(queue && has_key ? ids.key_of(*queue, body->id) : qc_key{}, id, {ticket, queue_id});
         std::deque<Publish>& held = producer->second.held;
         Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), ticket, ids, handle, has_key});

@@ -12,8 +12,6 @@ namespace example {
 
 struct Message {
     std::string id, text; // the ID is optional, and may be empty
-    /// Only the reference broker's loop uses this. Publishing such a message moves it, and is not a producer's retry.
-    mutable bool was_delivered = false;
 };
 using Body = std::shared_ptr<const Message>; // the cache, the writer and the sockets share one copy
 

@@ -60,6 +60,26 @@ TEST_CASE("jobs_with_the_same_id_both_reach_a_shared_dead_letter_queue") {
     CHECK_EQUAL(rig.count_rows(), 2);
 }
 
+TEST_CASE("a_delivery_does_not_turn_off_deduplication_for_the_producer_or_for_a_copy") {
+    Rig rig;
+    const Body body = order(1);
+    Body copy;
+    rig.publish("a", body);
+    rig.wait_for_stored(1);
+    rig.run([&] {
+        rig.add_consumer("a", 1, [&](ConsumerId /*consumer*/, const auto& message) { copy = std::make_shared<Message>(*message.body); });
+    });
+    wait_until([&] {
+        bool has_copy = false;
+        rig.run([&] { has_copy = copy != nullptr; });
+        return has_copy;
+    });
+    rig.publish("a", body);
+    for (const Body& routed : {body, order(1), copy}) rig.publish("b", routed);
+    rig.wait_for_stored(5);
+    CHECK_EQUAL(rig.count_rows(), 2);
+}
+
 TEST_CASE("each_filtered_retry_counts_as_one_duplicate") {
     Rig rig;
     rig.run([&] { // the second copy of each durable message arrives while the first is being written

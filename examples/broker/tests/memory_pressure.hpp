@@ -2,6 +2,7 @@
 #ifndef QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
 #define QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
 
+#include "../delivered_body.hpp"
 #include "store_faults.hpp"
 
 #include <list>
@@ -27,7 +28,7 @@ class Client {
         inbox_->messages.pop_front();
         CHECK_EQUAL(sequence, number);
         CHECK(body->text == order(number)->text);
-        return body;
+        return was_delivered(body) ? std::get_deleter<Delivered>(body)->original : body;
     }
 
     // Expects these orders, and completes the socket write of each.
