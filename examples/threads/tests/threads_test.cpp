@@ -51,7 +51,12 @@ TEST_CASE("a_subscription_that_would_get_nothing_or_everything_is_refused") {
             refusals += 1;
         }
     }
-    CHECK_EQUAL(refusals, 2);
+    try {
+        rig.server->subscribe("q", std::make_shared<Consumer>(Consumer{.prefetch = 10, .send = {}}));
+    } catch (const std::invalid_argument&) {
+        refusals += 1;
+    }
+    CHECK_EQUAL(refusals, 3);
 }
 
 TEST_CASE("a_skip_with_a_mistyped_name_creates_no_queue") {
