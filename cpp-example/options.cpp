@@ -133,7 +133,8 @@ Options parse_options(int count, char** arguments) {
                                                    "\nStart a directory with ./ or /, and write a unit without a space, as in 2min."));
     app.add_option("--json", options.json_file,
                    "Also write the results as JSON. If FILE is -, the JSON goes to\nstandard output and the text to standard error")
-        ->type_name("FILE");
+        ->type_name("FILE")
+        ->check(matches("-|[^-].*", "a file name")); // CLI11 would take the next option for it
     HistorySettings history;
     UsageSettings usage;
     CursorSettings cursor;
