@@ -12,6 +12,10 @@ built=${BUILT:-${CARGO_TARGET_DIR:-target}/release}
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 soname=libqueuecore.so.${version%.*}
 
+if [[ $root == \~* ]]; then
+    echo "Your shell has not expanded the ~ in $root. Write \$HOME instead." >&2
+    exit 1
+fi
 if [[ ! -e $built/libqueuecore.so ]]; then
     echo "Nothing to install in $built. Run 'make build' first." >&2
     exit 1

@@ -91,6 +91,11 @@ class MakeTest(unittest.TestCase):
             with self.subTest(place):
                 self.assertNotIn("ldconfig ran", self.run_command("make", "install", f"{place}={self.scratch}/{place}"))
 
+    def test_an_unexpanded_tilde_does_not_become_a_directory(self) -> None:
+        self.run_command("make", "build")
+        self.assertIn("$HOME", self.run_command("make", "install", "PREFIX=~/queuecore-test", status=2))
+        self.assertFalse((self.checkout / "~").exists())
+
     def test_a_system_installation_updates_the_linker_cache(self) -> None:
         # Only the installation's own mount namespace sees the files, in empty file systems that vanish with it.
         isolated = ["unshare", "--map-root-user", "--mount", "sh", "-ec",
