@@ -46,9 +46,13 @@ fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static 
         ("SEND", "reply-to") if value.starts_with("/temp-") => "a temporary destination",
         ("SEND", "JMSXGroupID" | "_AMQ_GROUP_ID") => "message groups",
         ("SEND", "_AMQ_LVQ_NAME") => "a last-value queue",
-        ("SEND", "_AMQ_DUPL_ID" | "x-deduplication-header") => "deduplication without a deduplication-id",
+        ("SEND", "_AMQ_DUPL_ID" | "x-deduplication-header") => {
+            "deduplication by a header other than deduplication-id"
+        }
 
         ("SUBSCRIBE", "selector") => "selectors",
+        ("SUBSCRIBE", "no-local" | "activemq.noLocal") if is_on => "filtering by producer",
+        ("SUBSCRIBE", "x-stream-offset") => "a stream",
         ("SUBSCRIBE", "browser") if is_on => "browsing",
         ("SUBSCRIBE", "activemq.exclusive") if is_on => "an exclusive consumer",
         ("SUBSCRIBE", "activemq.priority" | "x-priority") if number != Some(0.0) => "consumer priorities",
@@ -58,6 +62,7 @@ fn requested_feature(command: &str, name: &str, value: &str) -> Option<&'static 
             "x-message-ttl" | "x-expires" => "expiry",
             "x-max-length" | "x-max-length-bytes" => "a length limit",
             "x-dead-letter-exchange" | "x-dead-letter-routing-key" => "a dead-letter queue",
+            "x-delivery-limit" if number != Some(-1.0) => "a delivery limit",
             "x-max-priority" if is_on => "priorities",
             "x-single-active-consumer" | "exclusive" if is_true => "an exclusive consumer",
             "auto-delete" if is_true => "a temporary destination",

@@ -63,6 +63,12 @@ class MovedJobs(JobTest):
                 self.republish(job, self.queue)
         self.assertEqual(self.broker.drain(self.queue), [0, 1, 2])
 
+    def test_two_new_brokers_do_not_issue_the_same_message_ids(self) -> None:
+        """Otherwise, moving a job from one to the other could make its next move look like a resend."""
+        brokers = self.broker, self.start_broker(), self.start_broker()
+        messages = [broker.connect().publish(self.queue, [0]).subscribe(self.queue).receive() for broker in brokers]
+        self.assertGreater(len({message.headers["message-id"] for message in messages}), 1)
+
     def test_a_producer_that_sets_its_own_message_id_is_still_deduplicated(self) -> None:
         for number, ids in enumerate([("uuid-1", "uuid-2", "", None), (7, 7)]):
             queue = new_queue()
@@ -75,7 +81,7 @@ class OldKeys(JobTest):
     """The old derivation gave a job from another queue the key that it has without its message-id."""
 
     def upgrade(self) -> None:
-        """Restarts the broker with key rows that lack the version byte."""
+        """Restarts the broker with key rows that end with their last key."""
         self.broker.stop()
         with contextlib.closing(sqlite3.connect(self.broker.data / "queues.db", isolation_level=None)) as database:
             database.execute("UPDATE keys SET keys = substr(keys, 1, length(keys) / 16 * 16)")
@@ -107,6 +113,16 @@ class OldKeys(JobTest):
         self.republish(self.take(waiting), retry := new_queue())
         self.republish(self.take(retry), waiting)
         self.assertEqual([self.broker.drain(queue) for queue in (self.queue, waiting, moved)], [[0]] * 3)
+
+    def test_an_old_key_does_not_drop_a_newer_job_after_further_restarts(self) -> None:
+        self.send(self.queue, 0)
+        self.upgrade()
+        self.broker.connect().publish(new_queue(), range(10))
+        for number in 1, 2:
+            self.send(source := new_queue(), number)
+            self.crash()
+            self.republish(self.take(source), self.queue)
+        self.assertEqual(self.broker.drain(self.queue), [0, 1, 2])
 
     def test_an_old_key_expires_with_its_window(self) -> None:
         self.send(self.queue, 0)

@@ -56,6 +56,8 @@ class Unsupported(ProtocolTest):
             ("SUBSCRIBE", "x-priority", -5, "consumer priorities"),
             ("SEND", "auto-delete", "true", "temporary destination"),
             ("SEND", "priority", 300, "priorities"),
+            ("SUBSCRIBE", "destination", "/topic/news", "topics"),
+            ("SUBSCRIBE", "x-delivery-limit", 3, "delivery limit"),
             ("SUBSCRIBE", "x-message-ttl", 0, "expiry"),
             ("SUBSCRIBE", "x-dead-letter-routing-key", "dead", "dead-letter queue"),
         ):

@@ -14,6 +14,8 @@ pub struct OldKeys {
     /// The keys expire in the order in which they were saved, so this also gives that order.
     expiries: HashMap<Key, Instant>,
     last_expiry: Instant,
+    /// The highest sequence number when the last old key was saved. `None` if no newer key has been saved since.
+    last_old_sequence: Option<u64>,
     /// The rest describes the store at startup.
     start: Instant,
     queue_names: HashMap<u64, String>,
@@ -27,6 +29,7 @@ impl OldKeys {
         OldKeys {
             expiries: HashMap::new(),
             last_expiry: start,
+            last_old_sequence: None,
             start,
             queue_names: queues.into_iter().map(|queue| (queue.number, queue.name)).collect(),
             last_sequence: totals.last_sequence,
@@ -41,6 +44,8 @@ impl OldKeys {
             self.last_expiry = (self.start + row.remaining).max(self.last_expiry + Duration::from_nanos(1));
             self.expiries.extend(row.records.iter().map(|record| (record.key, self.last_expiry)));
         }
+        self.last_old_sequence =
+            if row.is_old { None } else { self.last_old_sequence.or(row.start_sequence) };
     }
 
     pub fn have_expired(&self) -> bool {
@@ -58,10 +63,11 @@ impl OldKeys {
     ) -> bool {
         let Some(expiry) = self.expiries.get(key) else { return false };
         // Each insert raises the highest sequence number by at most one.
-        let new_sequences = self.last_sequence + 1..=self.last_sequence + (submitted.inserts - self.inserts);
-        let is_from_this_run = original.queue_number() != 0 && new_sequences.contains(&original.sequence());
+        let highest = self.last_sequence + (submitted.inserts - self.inserts);
+        let new_sequences = self.last_old_sequence.unwrap_or(self.last_sequence) + 1..=highest;
+        let is_new = original.queue_number() != 0 && new_sequences.contains(&original.sequence());
         let source_key = self.queue_names.get(&original.queue_number()).and_then(|name| key_at(name));
         let source_expiry = source_key.and_then(|key| self.expiries.get(&key));
-        *expiry > Instant::now() && !is_from_this_run && source_expiry.is_none_or(|source| source < expiry)
+        *expiry > Instant::now() && !is_new && source_expiry.is_none_or(|source| source < expiry)
     }
 }

@@ -1,7 +1,8 @@
 //! Saves deduplication keys, so that a retry is recognized after a restart.
 //!
 //! They are read only at startup, so each commit appends all of its keys as one row, which costs far less than an index
-//! entry per message. A row's `total` is the number of keys that were ever saved, including its own.
+//! entry per message. A row's `total` is the number of keys that were ever saved, including its own. The keys
+//! are followed by a zero byte, or by the 8 bytes of `KeyRow::start_sequence`. Rows of the first version have neither.
 //!
 //! The wall clock can be set back, so loading uses the earliest time among a row and all later rows. Otherwise, every
 //! restart would revive the IDs from a period in which the clock was ahead. Only the newest row is ever corrected,
@@ -16,8 +17,6 @@ use std::time::{Duration, SystemTime};
 /// No row is corrected while the clock is below this, as after a boot in 1970. SQLite stores such a time in fewer
 /// bytes, so the update would move the row, and would fail on a full disk.
 const MIN_TIME: i64 = 1 << 47;
-/// This byte follows the keys of a row. Rows of the first version end with their last key.
-const KEY_VERSION: u8 = 2;
 
 /// The keys of one commit.
 pub struct KeyRow {
@@ -26,12 +25,17 @@ pub struct KeyRow {
     pub remaining: Duration,
     /// Whether they have the first version's derivation, which `broker::old_keys` describes.
     pub is_old: bool,
+    /// In the first row after a start, the highest sequence number of the earlier runs.
+    pub start_sequence: Option<u64>,
 }
 
 #[derive(Default)]
 pub struct KeyLog {
     window_ns: i64,
     max_keys: u64,
+    start_sequence: u64,
+    /// The `total` that this run's first row continues from.
+    start_total: Option<u64>,
     /// Rows from the future would block the cleanup. So `append` marks the newest row, and a window later deletes up to it.
     marked_total: u64,
     marked_at: i64,
@@ -39,9 +43,9 @@ pub struct KeyLog {
 }
 
 impl KeyLog {
-    pub fn new(options: &Options) -> KeyLog {
+    pub fn new(options: &Options, start_sequence: u64) -> KeyLog {
         let window_ns = options.id_window as i64 * 1_000_000_000;
-        KeyLog { window_ns, max_keys: options.max_ids, ..KeyLog::default() }
+        KeyLog { window_ns, max_keys: options.max_ids, start_sequence, ..KeyLog::default() }
     }
 
     /// Call it in every transaction, with the keys of its messages. It also deletes rows that are no longer needed.
@@ -56,7 +60,9 @@ impl KeyLog {
         let total = saved + keys.len() as u64;
         prepare("DELETE FROM keys WHERE total <= ?")?.execute([total.saturating_sub(self.max_keys)])?;
         self.delete_expired(connection, now, saved, 4)?;
-        let keys = [keys.as_flattened(), &[KEY_VERSION]].concat();
+        let is_first = *self.start_total.get_or_insert(saved) == saved;
+        let suffix: &[u8] = if is_first { &self.start_sequence.to_le_bytes() } else { &[0] };
+        let keys = [keys.as_flattened(), suffix].concat();
         prepare("INSERT INTO keys VALUES (?, ?, ?)")?.execute((total, now, keys))?;
         Ok(())
     }
@@ -114,11 +120,12 @@ impl KeyLog {
         let mut select = connection.prepare("SELECT keys FROM keys WHERE total > ? ORDER BY total")?;
         let mut rows = select.query([last_expired])?;
         while let (Some(row), Some(inserted_at)) = (rows.next()?, times.pop()) {
-            let (keys, version) = row.get_ref(0)?.as_blob()?.as_chunks();
+            let (keys, suffix) = row.get_ref(0)?.as_blob()?.as_chunks();
             restore(KeyRow {
                 records: keys.iter().map(|&key| Record { key, inserted_at, ..Record::default() }).collect(),
                 remaining: Duration::from_nanos((self.window_ns - (now - inserted_at)) as u64),
-                is_old: version.is_empty(),
+                is_old: suffix.is_empty(),
+                start_sequence: suffix.try_into().ok().map(u64::from_le_bytes),
             })?;
         }
         Ok(())

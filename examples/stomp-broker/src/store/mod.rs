@@ -76,7 +76,8 @@ impl Store {
                 errors::SALVAGE_ADVICE
             ));
         }
-        let mut store = Store { database, keys: KeyLog::new(options), has_missed_rows: false };
+        let keys = KeyLog::new(options, read_totals(database.connection())?.last_sequence);
+        let mut store = Store { database, keys, has_missed_rows: false };
         store.correct_key_time()?;
         Ok(store)
     }
