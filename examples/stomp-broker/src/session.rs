@@ -100,7 +100,10 @@ impl<'a> Session<'a> {
     fn destination<'f>(&self, frame: &'f Frame) -> Result<&'f str> {
         let destination = name(frame, "destination")?;
         if destination.strip_prefix("/queue/").is_none_or(str::is_empty) {
-            return Err("topics and temporary destinations are not supported; use /queue/NAME".into());
+            return Err(
+                "a destination must have the form /queue/NAME; there are no topics or temporary queues"
+                    .into(),
+            );
         }
         // The store may have a queue with such a name. Consumers can still drain it, and put its jobs back for a retry.
         let is_draining = |number| {

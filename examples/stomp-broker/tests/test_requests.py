@@ -58,6 +58,7 @@ class Unsupported(ProtocolTest):
             ("SEND", "priority", 300, "priorities"),
             ("SUBSCRIBE", "destination", "/topic/news", "topics"),
             ("SUBSCRIBE", "x-delivery-limit", 3, "delivery limit"),
+            ("SUBSCRIBE", "exclusive", 1, "exclusive consumer"),
             ("SUBSCRIBE", "x-message-ttl", 0, "expiry"),
             ("SUBSCRIBE", "x-dead-letter-routing-key", "dead", "dead-letter queue"),
         ):
@@ -78,7 +79,7 @@ class Unsupported(ProtocolTest):
         }
         for name, value in *headers.items(), ("priority", "high"):
             self.request("SEND", name, value)
-        for name, value in ("selector", ""), ("browser", "false"), ("exclusive", "False"), ("x-priority", 0):
+        for name, value in ("selector", ""), ("browser", "false"), ("exclusive", "False"), ("x-priority", "false"):
             self.request("SUBSCRIBE", name, value)
         for destination in "/queue/order#12", "/queue/a->b":
             self.request("SEND", "destination", destination)
