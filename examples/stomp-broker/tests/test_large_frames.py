@@ -154,7 +154,8 @@ class Budgets(LargeFrameTest):
         idle.publish(queue, [0], MIB)
 
     def test_a_spilled_message_is_not_starved_at_max_ids(self) -> None:
-        broker, queue = self.start_broker("--max-ids", "1", "--id-window", "1", memory=MIB), new_queue()
+        """The write budget is large enough for others to pass while the message is being loaded."""
+        broker, queue = self.start_broker("--max-ids", "1", "--id-window", "1"), new_queue()
         for _ in range(3):  # these use up the budget
             broker.connect().socket.sendall(send_frame(queue, 0, MIB)[:-1])
         for first in 0, 1000:
