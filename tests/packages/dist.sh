@@ -58,10 +58,12 @@ done
 check_installed "$scratch/queuecore-$version-linux-x86_64" "$scratch/with-archive"
 pass "archive in any folder: find_package, pkg-config, static library"
 
-# --- aarch64, emulated: the C tests of all parts. Debian's cross compiler predates C23.
+# --- aarch64, emulated: the C tests of all parts. They use C23, which Debian's cross compiler predates.
+use_zig
 arm=$scratch/queuecore-$version-linux-aarch64
 for source in tests/c/*.c; do
-    aarch64-linux-gnu-gcc -std=gnu2x -O1 -I"$arm/include" "$source" -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
+    quietly cargo-zigbuild zig cc -- -target aarch64-linux-gnu.2.28 -std=gnu23 -O1 -I"$arm/include" "$source" \
+        -o "$scratch/arm-test" -L"$arm/lib" -lqueuecore -pthread
     "$with_timeout" "${on_aarch64[@]}" -E LD_LIBRARY_PATH="$arm/lib" "$scratch/arm-test"
     pass "aarch64, $source"
 done
