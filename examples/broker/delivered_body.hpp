@@ -1,4 +1,4 @@
-// Tells a message that a consumer passes on from a producer's retry, although both have the same ID.
+// Marks delivered messages, so that a consumer can republish one without it being dropped as a producer's retry.
 //
 // The mark is on the pointer that a consumer receives, and not on the shared message, because the producer may still
 // publish that again, or to another queue.

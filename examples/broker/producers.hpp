@@ -41,7 +41,7 @@ class Producers {
     /// runs.
     ///
     /// The `Body` of a delivery is never a duplicate, so a consumer can pass it on to a retry or dead-letter queue, and
-    /// back. Any other body is one if its queue has stored the same ID within the window.
+    /// back. Any other body is a duplicate if its queue has stored the same ID within the window.
     ///
     /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
     bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm, Durability durability = Durability::durable) {

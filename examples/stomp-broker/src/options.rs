@@ -20,8 +20,8 @@ pub struct Options {
     #[arg(long, value_name = "DIRECTORY", default_value = "stomp-broker-data")]
     pub data: PathBuf,
 
-    /// The memory for cached and unacknowledged messages. The process can use about twice as much, and large frames in
-    /// transit as much again
+    /// The memory for cached and unacknowledged messages. The process can use about twice this limit, or three times
+    /// with many large frames in transit
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_limit)]
     pub memory_limit: u64,
 

@@ -14,7 +14,7 @@ pub struct OldKeys {
     /// The keys expire in the order in which they were saved, so this also gives that order.
     expiries: HashMap<Key, Instant>,
     last_expiry: Instant,
-    /// The highest sequence number when the last old key was saved. `None` if no newer key has been saved since.
+    /// The highest sequence number at the time of the upgrade. `None` if no newer key has been saved since.
     last_old_sequence: Option<u64>,
     /// The rest describes the store at startup.
     start: Instant,

@@ -1,8 +1,10 @@
 //! Saves deduplication keys, so that a retry is recognized after a restart.
 //!
 //! They are read only at startup, so each commit appends all of its keys as one row, which costs far less than an index
-//! entry per message. A row's `total` is the number of keys that were ever saved, including its own. The keys
-//! are followed by a zero byte, or by the 8 bytes of `KeyRow::start_sequence`. Rows of the first version have neither.
+//! entry per message. A row's `total` is the number of keys that were ever saved, including its own.
+//!
+//! A row's keys are followed by a zero byte, or by the 8 bytes of `KeyRow::start_sequence`. A row with neither has the
+//! old keys that `broker::old_keys` describes.
 //!
 //! The wall clock can be set back, so loading uses the earliest time among a row and all later rows. Otherwise, every
 //! restart would revive the IDs from a period in which the clock was ahead. Only the newest row is ever corrected,
