@@ -68,6 +68,23 @@ pub(super) fn create<O: Opaque>(value: O::Value, heap: &Heap) -> Result<*mut O> 
 /// The pointer is NULL, or `create` returned it and `destroy` has not been called.
 #[inline(always)]
 unsafe fn find<'a, O: Opaque>(argument: &'static str, pointer: *const O) -> Result<&'a Object<O>> {
+    // SAFETY: the caller guarantees the pointer, and the tag shows that it refers to this type of object.
+    unsafe {
+        check_tag(argument, pointer, |tag| tag == O::TAG)?;
+        Ok(&*pointer.cast::<Object<O>>())
+    }
+}
+
+/// Checks that a pointer refers to a live object of the expected type.
+///
+/// # Safety
+/// The pointer is NULL, or refers to an object that begins with a tag. If it does not, the tag usually shows that.
+#[inline(always)]
+pub(super) unsafe fn check_tag<T>(
+    argument: &'static str,
+    pointer: *const T,
+    is_expected: impl FnOnce(u32) -> bool,
+) -> Result<()> {
     if pointer.is_null() {
         return Err(misuse(
             argument,
@@ -75,16 +92,15 @@ unsafe fn find<'a, O: Opaque>(argument: &'static str, pointer: *const O) -> Resu
              reservation that was refused or is empty",
         ));
     }
-    if !pointer.addr().is_multiple_of(align_of::<Object<O>>()) {
+    if !pointer.addr().is_multiple_of(64) {
         return Err(misuse(
             argument,
             "is not a pointer from this library; pass the one that its create function wrote",
         ));
     }
-    // SAFETY: as the caller promises. If the promise is broken, the tag most often shows it.
-    let object = unsafe { &*pointer.cast::<Object<O>>() };
-    if object.tag.load(Relaxed) == O::TAG {
-        Ok(object)
+    // SAFETY: the caller guarantees that the object begins with a tag, and the pointer is aligned.
+    if is_expected(unsafe { &*pointer.cast::<AtomicU32>() }.load(Relaxed)) {
+        Ok(())
     } else {
         Err(misuse(
             argument,

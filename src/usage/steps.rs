@@ -74,6 +74,13 @@ impl Usage {
         self.counter.known_percent()
     }
 
+    /// Returns the percentage, after `known_percent` has failed.
+    #[cfg(not(loom))]
+    #[inline(always)]
+    pub(crate) fn compute_percent(&self) -> i32 {
+        self.counter.compute_percent()
+    }
+
     /// Skips up to `LEVELS` levels that are clearly below their limits. Returns the level whose
     /// [`is_full`](Usage::is_full) the caller still has to check, or `None` if no level is full.
     #[inline(always)]

@@ -11,7 +11,8 @@
 mod tests;
 
 use super::common::{fail, qc_status};
-use super::usage::{arguments, call_usage, qc_usage, tracker};
+use super::usage::{arguments, qc_usage};
+use super::usage_pointer::{call_usage, tracker};
 use crate::error::Error;
 use crate::memory::Shared;
 use crate::usage::{Changed, Next, SlowPath, Usage};
@@ -166,15 +167,15 @@ extern "C" fn is_full_from(level: &Usage) -> i32 {
 pub(super) unsafe fn percent(usage: *const qc_usage) -> i32 {
     // SAFETY: the caller guarantees the pointer, and no callback runs.
     match unsafe { tracker(usage) } {
-        Ok(found) => found.known_percent().unwrap_or_else(|| compute_percent(found)),
+        Ok(found) => found.known_percent().unwrap_or_else(|| compute_percent(&found)),
         // SAFETY: the same pointer.
         Err(_) => unsafe { refuse_with_zero(usage) },
     }
 }
 
 #[inline(never)]
-extern "C" fn compute_percent(usage: &Shared<Usage>) -> i32 {
-    usage.percent()
+extern "C" fn compute_percent(usage: &Usage) -> i32 {
+    usage.compute_percent()
 }
 
 /// Reports what is wrong with the pointer, for a call that has no status and returns 0 instead.

@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use super::*;
-use crate::ffi::object::create;
 use crate::ffi::usage::*;
+use crate::ffi::usage_pointer::into_pointer;
 use crate::memory::Heap;
 use crate::random::{Random, rounds, sampled, unless_miri};
 use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, PLAYED};
@@ -54,7 +54,7 @@ fn chain(limits: &[i64]) -> Vec<Level> {
         let parent = levels.last().map(|parent| parent.usage.clone());
         let options = Options { parent, limit: limit as u64, ..Options::default() };
         let usage = Usage::new(options, &Heap::default()).unwrap();
-        levels.push(Level { handle: create(Handle(usage.clone()), &Heap::default()).unwrap(), usage });
+        levels.push(Level { handle: into_pointer(usage.clone()), usage });
     }
     levels
 }
