@@ -19,14 +19,27 @@ pub struct Shared<T>(NonNull<Counted<T>>, PhantomData<Counted<T>>);
 /// call breaks the cycle.
 pub(crate) struct Keeper<T>(ManuallyDrop<Shared<T>>);
 
+#[repr(C)]
 struct Counted<T> {
+    value: T,
     /// The lower half counts each `Shared`. The upper half counts each `Keeper`, and all `Shared` together as one more.
     references: References,
     /// Runs when the last `Shared` is dropped and a `Keeper` is left.
     last_call: fn(&Shared<T>),
     heap: Heap,
-    value: T,
 }
+
+impl<T> Counted<T> {
+    /// A large value starts at a cache line. If its type asked for that alignment instead, the value would be padded to
+    /// whole lines, and the other fields would need a line of their own.
+    const LAYOUT: Layout = match Layout::new::<Self>().align_to(64) {
+        Ok(aligned) if size_of::<T>() >= ALIGNED_SIZE => aligned.pad_to_align(),
+        _ => Layout::new::<Self>(),
+    };
+}
+
+/// A shared value of at least this size is aligned to 64 bytes.
+pub(crate) const ALIGNED_SIZE: usize = 512;
 
 const KEEPER: u64 = 1 << 32;
 
@@ -43,10 +56,10 @@ impl<T> Shared<T> {
 
     #[inline]
     pub(crate) fn with_last_call(value: T, last_call: fn(&Shared<T>), heap: &Heap) -> Result<Shared<T>> {
-        let block = heap.allocate(Layout::new::<Counted<T>>()).map_err(|_| Error::NoMemory)?.cast();
+        let block = heap.allocate(Counted::<T>::LAYOUT).map_err(|_| Error::NoMemory)?.cast();
         let counted =
             Counted { references: References::new(KEEPER + 1), last_call, heap: heap.clone(), value };
-        // SAFETY: the block is new and has the layout of a `Counted<T>`.
+        // SAFETY: the block is new and has at least the size and alignment of a `Counted<T>`.
         unsafe { block.write(counted) };
         Ok(Shared(block, PhantomData))
     }
@@ -112,7 +125,7 @@ impl<T> Shared<T> {
             (&raw const (*counted).heap).read()
         };
         // SAFETY: `new` allocated the block from this heap with this layout.
-        unsafe { heap.deallocate(self.0.cast(), Layout::new::<Counted<T>>()) };
+        unsafe { heap.deallocate(self.0.cast(), Counted::<T>::LAYOUT) };
     }
 
     /// The last `Shared` is gone, and leaves the reference that all of them had together.

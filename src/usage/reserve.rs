@@ -151,7 +151,7 @@ impl Shared<Usage> {
     #[inline(always)]
     fn try_count(&self, rule: Rule, bytes: u64) -> Result<()> {
         let bytes = amount(bytes)?;
-        self.finish_reservation(rule(bytes), self.reserve_quickly(bytes))
+        self.finish_reservation(rule(bytes), self.reserve_quickly(rule(bytes)))
     }
 
     #[inline(always)]

@@ -17,11 +17,24 @@ use crate::error::Error;
 use crate::memory::Shared;
 use crate::usage::{Changed, Next, SlowPath, Usage};
 
+/// Starts the calling function at a cache line, which makes a message about 6 % faster, and keeps unrelated changes from
+/// moving that figure. Stable Rust has no attribute for this. However, each function has its own section, whose alignment
+/// the directive raises. Its last argument forbids more than one byte of padding in the function itself.
+#[inline(always)]
+fn align_function() {
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]
+    // SAFETY: the directive emits at most a `nop`.
+    unsafe {
+        std::arch::asm!(".p2align 6, , 1", options(nomem, nostack, preserves_flags));
+    }
+}
+
 /// Calls the step that a [`Next`] names. It is a macro because a function would have to take the level by reference.
 macro_rules! take_step {
     ($usage:ident, $amount:ident, $next:expr) => {
         match $next {
             Next::Done => qc_status::QC_OK,
+            Next::Words(level) => add_to_words::<SIGN>($usage, $amount, level),
             Next::Totals(level) => add_to_totals::<SIGN>($usage, $amount, level),
             Next::Shard(level, unit) => add_to_shard::<SIGN>($usage, $amount, level, unit),
             Next::Finish(level, slow_path) => finish($usage, signed::<SIGN>($amount), level, slow_path),
@@ -36,33 +49,54 @@ macro_rules! take_step {
 /// `usage` is NULL, or a tracker that is valid when the call begins.
 #[inline(always)]
 pub(super) unsafe fn count<const SIGN: i64>(usage: *const qc_usage, bytes: u64) -> qc_status {
+    align_function();
     // SAFETY: the caller guarantees the pointer, and `found` is its tracker.
     unsafe {
         let Ok((found, amount)) = arguments(usage, bytes) else { return refuse(usage, bytes) };
-        take_step!(usage, amount, found.add_to_totals(signed::<SIGN>(amount)))
+        take_step!(usage, amount, found.add_to_words(signed::<SIGN>(amount)))
     }
 }
 
-/// Amounts are never negative. The mask tells the compiler so, which saves each step from testing the sign.
+/// Returns the change for an amount. Telling the compiler that the amount is not negative saves each step a sign test.
+///
+/// # Safety
+/// `amount` is not negative.
 #[inline(always)]
-fn signed<const SIGN: i64>(amount: i64) -> i64 {
-    (amount & i64::MAX) * SIGN
+unsafe fn signed<const SIGN: i64>(amount: i64) -> i64 {
+    // SAFETY: the caller guarantees this.
+    unsafe { std::hint::assert_unchecked(amount >= 0) };
+    amount * SIGN
 }
 
 /// # Safety
-/// `usage` is valid when the call begins, and `level` is its tracker or an ancestor, which the tracker keeps alive.
+/// `usage` is valid when the call begins, and `level` is its tracker or an ancestor, which the tracker keeps alive. An
+/// `amount` is one that `arguments` has returned, so it is not negative.
+#[inline(never)]
+unsafe extern "C" fn add_to_words<const SIGN: i64>(
+    usage: *const qc_usage,
+    amount: i64,
+    level: *const Usage,
+) -> qc_status {
+    align_function();
+    // SAFETY: the caller guarantees the arguments, and the next step is at this level or above.
+    unsafe { take_step!(usage, amount, (*level).add_to_words(signed::<SIGN>(amount))) }
+}
+
+/// # Safety
+/// As for `add_to_words`.
 #[inline(never)]
 unsafe extern "C" fn add_to_totals<const SIGN: i64>(
     usage: *const qc_usage,
     amount: i64,
     level: *const Usage,
 ) -> qc_status {
-    // SAFETY: the caller guarantees both pointers, and the next step is at this level or above.
+    align_function();
+    // SAFETY: the caller guarantees the arguments, and the next step is at this level or above.
     unsafe { take_step!(usage, amount, (*level).add_to_totals(signed::<SIGN>(amount))) }
 }
 
 /// # Safety
-/// As for `add_to_totals`.
+/// As for `add_to_words`.
 #[inline(never)]
 unsafe extern "C" fn add_to_shard<const SIGN: i64>(
     usage: *const qc_usage,
@@ -70,12 +104,13 @@ unsafe extern "C" fn add_to_shard<const SIGN: i64>(
     level: *const Usage,
     unit: i64,
 ) -> qc_status {
-    // SAFETY: the caller guarantees both pointers, and the next step is at this level or above.
+    align_function();
+    // SAFETY: the caller guarantees the arguments, and the next step is at this level or above.
     unsafe { take_step!(usage, amount, (*level).add_to_shard(signed::<SIGN>(amount), unit)) }
 }
 
 /// # Safety
-/// As for `add_to_totals`.
+/// As for `add_to_words`.
 #[cold]
 #[inline(never)]
 unsafe extern "C" fn finish(
@@ -89,7 +124,7 @@ unsafe extern "C" fn finish(
 }
 
 /// # Safety
-/// As for `add_to_totals`.
+/// As for `add_to_words`.
 #[inline(never)]
 unsafe extern "C" fn add_with_calls(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.
@@ -135,9 +170,10 @@ pub(super) unsafe extern "C" fn refuse(usage: *const qc_usage, bytes: u64) -> qc
 /// As for `count`.
 #[inline(always)]
 pub(super) unsafe fn is_full(usage: *const qc_usage) -> i32 {
+    align_function();
     // SAFETY: the caller guarantees the pointer, and no callback runs.
     match unsafe { tracker(usage) } {
-        Ok(found) => found.first_possibly_full().map_or(0, |level| is_full_from(level)),
+        Ok(found) => found.first_in_exact_mode().map_or(0, |level| compare_totals(level)),
         // SAFETY: the same pointer.
         Err(_) => unsafe { refuse_as_full(usage) },
     }
@@ -155,6 +191,16 @@ pub(super) unsafe extern "C" fn refuse_as_full(usage: *const qc_usage) -> i32 {
 }
 
 #[inline(never)]
+extern "C" fn compare_totals(level: &Usage) -> i32 {
+    align_function();
+    match level.first_possibly_full() {
+        None => 0,
+        Some(level) if level.is_clearly_full() => 1,
+        Some(level) => is_full_from(level),
+    }
+}
+
+#[inline(never)]
 extern "C" fn is_full_from(level: &Usage) -> i32 {
     level.is_full().into()
 }
@@ -165,6 +211,7 @@ extern "C" fn is_full_from(level: &Usage) -> i32 {
 /// As for `count`.
 #[inline(always)]
 pub(super) unsafe fn percent(usage: *const qc_usage) -> i32 {
+    align_function();
     // SAFETY: the caller guarantees the pointer, and no callback runs.
     match unsafe { tracker(usage) } {
         Ok(found) => found.known_percent().unwrap_or_else(|| compute_percent(&found)),

@@ -61,7 +61,7 @@ fn chain(limits: &[i64]) -> Vec<Level> {
 
 #[test]
 fn no_level_misses_a_change_or_its_limit_at_any_depth() {
-    let (mut sharded, mut exact, mut full) = (0, 0, 0);
+    let (mut sharded, mut exact, mut owned, mut full) = (0, 0, 0, 0);
     for seed in 0..unless_miri(sampled(60).max(6) * rounds(), 6) {
         let mut random = Random::new(seed);
         let limits: Vec<i64> = (0..=seed % 6).map(|_| 50_000_000 + random.below(50_000_000) as i64).collect();
@@ -80,6 +80,9 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
         for step in 0..unless_miri(10_000, 40) {
             PLAYED.set(Some(random.below(2) as usize));
             let origin = random.below(limits.len() as u64) as usize;
+            if random.one_in(20) {
+                owned += u64::from(levels[origin].usage.own());
+            }
             let most = if random.one_in(unless_miri(300, 3)) { 60_000_000 } else { 2000 };
             let size = random.below(most) as i64;
             let own_bytes = bytes[origin] - bytes.get(origin + 1).unwrap_or(&0);
@@ -106,6 +109,7 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
         }
     }
     assert!(sharded.min(exact).min(full) > unless_miri(sampled(10_000), 0), "{sharded}, {exact}, {full}");
+    assert!(owned > 100 || cfg!(any(miri, portable)), "{owned}");
 }
 
 #[test]

@@ -87,12 +87,17 @@ impl Shards {
     pub(in crate::usage) fn get(&self, processor: usize) -> Option<&AtomicI64> {
         let first = NonNull::new(self.first.load(Acquire))?;
         let mask = self.mask.load(Acquire);
-        if processor > mask.into() && mask < self.last.load(Relaxed) {
-            return None;
+        let mut index = processor;
+        if index > mask.into() {
+            std::hint::cold_path();
+            if mask < self.last.load(Relaxed) {
+                return None;
+            }
+            index &= usize::from(mask);
         }
         // SAFETY: the acquiring load of `first` makes the initialized array visible, and the array lives as long as
         // `self`. The index is at most `mask`, which `widen` never raises above the array's last index.
-        Some(unsafe { first.add(processor & usize::from(mask)).as_ref() })
+        Some(unsafe { first.add(index).as_ref() })
     }
 
     pub(in crate::usage) fn iter(&self) -> impl Iterator<Item = &AtomicI64> {

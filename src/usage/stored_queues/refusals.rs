@@ -36,6 +36,11 @@ impl RefusedSizes {
         is_smallest || is_largest
     }
 
+    /// Whether `add` would change nothing.
+    pub fn covers(&self, bytes: i64) -> bool {
+        (self.smallest.load(Relaxed)..=self.largest.load(Relaxed)).contains(&bytes)
+    }
+
     pub fn remove(&self, bytes: i64) {
         _ = self.smallest.compare_exchange(bytes, RefusedSizes::NO_SMALLEST, Relaxed, Relaxed);
         _ = self.largest.compare_exchange(bytes, RefusedSizes::NO_LARGEST, Relaxed, Relaxed);

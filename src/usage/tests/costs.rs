@@ -52,3 +52,23 @@ fn a_request_that_is_far_from_fitting_does_not_make_counting_take_the_lock() {
         assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok(()));
     });
 }
+
+/// The test holds the locks of both levels in turn, so the polling thread would block if it took one.
+#[test]
+fn polling_a_full_tracker_takes_no_lock_and_counts_each_refusal() {
+    let root = tracker(100, None);
+    let queue = tracker(0, Some(&root));
+    queue.increase(100).unwrap();
+    for level in [&queue, &root] {
+        let (done, is_done) = std::sync::mpsc::channel();
+        thread::scope(|scope| {
+            let _locked = level.lock();
+            scope.spawn(|| {
+                done.send([queue.try_reserve(1), queue.try_admit(1)]).unwrap();
+            });
+            assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok([Err(full(100)); 2]));
+        });
+    }
+    assert_eq!((queue.stats().refusals, root.stats().refusals), (4, 4));
+    queue.check(100);
+}

@@ -5,10 +5,11 @@ use crate::usage::steps::Next;
 
 /// Takes the same steps as `qc_usage_increase` and `qc_usage_decrease`.
 fn change_in_steps(usage: &Shared<Usage>, change: i64) {
-    let mut next = usage.add_to_totals(change);
+    let mut next = usage.add_to_words(change);
     let changed = loop {
         next = match next {
             Next::Done => break Changed::Done,
+            Next::Words(level) => level.add_to_words(change),
             Next::Totals(level) => level.add_to_totals(change),
             Next::Shard(level, unit) => level.add_to_shard(change, unit),
             Next::Finish(level, slow_path) => break level.finish_adding(change, slow_path),
@@ -20,7 +21,8 @@ fn change_in_steps(usage: &Shared<Usage>, change: i64) {
 
 /// Takes the same steps as `qc_usage_is_full`.
 fn is_full_in_steps(usage: &Usage) -> bool {
-    usage.first_possibly_full().is_some_and(Usage::is_full)
+    let level = usage.first_in_exact_mode().and_then(Usage::first_possibly_full);
+    level.is_some_and(|level| level.is_clearly_full() || level.is_full())
 }
 
 /// Builds a chain of `levels` trackers that starts with `root`, and returns the leaf. Only the root has a limit.
