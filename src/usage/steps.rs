@@ -9,7 +9,7 @@
 //! Together, the steps make the same writes in the same order as `add`, `is_full` and `percent`, and base the writes on
 //! the same reads. The counter's invariants therefore apply unchanged, and threads may mix both forms on one tracker.
 
-use super::counter::{Counter, OwnWord, SlowPath, suits_shard};
+use super::counter::{Counter, OwnSlot, SlowPath, suits_shard};
 use super::tracker::Usage;
 use crate::sync::{self, Ordering::Relaxed, tsan};
 
@@ -23,8 +23,8 @@ const LEVELS: usize = 2;
 pub(crate) enum Next<'a> {
     /// All levels have counted the change.
     Done,
-    /// Call [`add_to_words`](Usage::add_to_words).
-    Words(&'a Usage),
+    /// Call [`add_to_slots`](Usage::add_to_slots).
+    Slots(&'a Usage),
     /// Call [`add_to_totals`](Usage::add_to_totals).
     Totals(&'a Usage),
     /// The level is in sharded mode. Call [`add_to_shard`](Usage::add_to_shard) with this value of `Counter::unit`.
@@ -39,7 +39,7 @@ pub(crate) enum Next<'a> {
 impl Usage {
     /// The first step of a change. Counts it at up to `LEVELS` levels that the current thread owns.
     #[inline(always)]
-    pub(crate) fn add_to_words(&self, change: i64) -> Next<'_> {
+    pub(crate) fn add_to_slots(&self, change: i64) -> Next<'_> {
         let (mut level, thread) = (self, sync::thread_pointer());
         for _ in 0..LEVELS {
             let unit = level.counter.unit.load(Relaxed);
@@ -48,14 +48,14 @@ impl Usage {
                 std::hint::cold_path();
                 return Next::Shard(level, unit);
             }
-            let Some(word) = OwnWord::from_unit(unit, thread) else { return Next::Totals(level) };
-            if let Some(slow_path) = level.counter.add_as_owner(word, change) {
+            let Some(slot) = OwnSlot::from_unit(unit, thread) else { return Next::Totals(level) };
+            if let Some(slow_path) = level.counter.add_as_owner(slot, change) {
                 return Next::Finish(level, slow_path);
             }
             let Some(parent) = &level.parent else { return Next::Done };
             level = parent;
         }
-        Next::Words(level)
+        Next::Slots(level)
     }
 
     /// Adds a change to `total` at this level, and at its parent if that is in exact mode.
@@ -73,7 +73,7 @@ impl Usage {
             let Some(parent) = &level.parent else { return Next::Done };
             level = parent;
             if level.counter.unit.load(Relaxed) != 0 {
-                return Next::Words(level);
+                return Next::Slots(level);
             }
         }
         Next::Totals(level)
@@ -88,7 +88,7 @@ impl Usage {
         let Some(processor) = sync::known_processor() else { return Next::WithCalls(self) };
         match self.counter.add_sharded(change, unit, processor) {
             Some(slow_path) => Next::Finish(self, slow_path),
-            None => self.parent.as_deref().map_or(Next::Done, Next::Words),
+            None => self.parent.as_deref().map_or(Next::Done, Next::Slots),
         }
     }
 

@@ -34,7 +34,7 @@ macro_rules! take_step {
     ($usage:ident, $amount:ident, $next:expr) => {
         match $next {
             Next::Done => qc_status::QC_OK,
-            Next::Words(level) => add_to_words::<SIGN>($usage, $amount, level),
+            Next::Slots(level) => add_to_slots::<SIGN>($usage, $amount, level),
             Next::Totals(level) => add_to_totals::<SIGN>($usage, $amount, level),
             Next::Shard(level, unit) => add_to_shard::<SIGN>($usage, $amount, level, unit),
             Next::Finish(level, slow_path) => finish($usage, signed::<SIGN>($amount), level, slow_path),
@@ -53,7 +53,7 @@ pub(super) unsafe fn count<const SIGN: i64>(usage: *const qc_usage, bytes: u64) 
     // SAFETY: the caller guarantees the pointer, and `found` is its tracker.
     unsafe {
         let Ok((found, amount)) = arguments(usage, bytes) else { return refuse(usage, bytes) };
-        take_step!(usage, amount, found.add_to_words(signed::<SIGN>(amount)))
+        take_step!(usage, amount, found.add_to_slots(signed::<SIGN>(amount)))
     }
 }
 
@@ -72,18 +72,18 @@ unsafe fn signed<const SIGN: i64>(amount: i64) -> i64 {
 /// `usage` is valid when the call begins, and `level` is its tracker or an ancestor, which the tracker keeps alive. An
 /// `amount` is one that `arguments` has returned, so it is not negative.
 #[inline(never)]
-unsafe extern "C" fn add_to_words<const SIGN: i64>(
+unsafe extern "C" fn add_to_slots<const SIGN: i64>(
     usage: *const qc_usage,
     amount: i64,
     level: *const Usage,
 ) -> qc_status {
     align_function();
     // SAFETY: the caller guarantees the arguments, and the next step is at this level or above.
-    unsafe { take_step!(usage, amount, (*level).add_to_words(signed::<SIGN>(amount))) }
+    unsafe { take_step!(usage, amount, (*level).add_to_slots(signed::<SIGN>(amount))) }
 }
 
 /// # Safety
-/// As for `add_to_words`.
+/// As for `add_to_slots`.
 #[inline(never)]
 unsafe extern "C" fn add_to_totals<const SIGN: i64>(
     usage: *const qc_usage,
@@ -96,7 +96,7 @@ unsafe extern "C" fn add_to_totals<const SIGN: i64>(
 }
 
 /// # Safety
-/// As for `add_to_words`.
+/// As for `add_to_slots`.
 #[inline(never)]
 unsafe extern "C" fn add_to_shard<const SIGN: i64>(
     usage: *const qc_usage,
@@ -110,7 +110,7 @@ unsafe extern "C" fn add_to_shard<const SIGN: i64>(
 }
 
 /// # Safety
-/// As for `add_to_words`.
+/// As for `add_to_slots`.
 #[cold]
 #[inline(never)]
 unsafe extern "C" fn finish(
@@ -124,7 +124,7 @@ unsafe extern "C" fn finish(
 }
 
 /// # Safety
-/// As for `add_to_words`.
+/// As for `add_to_slots`.
 #[inline(never)]
 unsafe extern "C" fn add_with_calls(usage: *const qc_usage, change: i64, level: *const Usage) -> qc_status {
     // SAFETY: the caller guarantees both pointers, and the borrow of `level` ends before any callback runs.

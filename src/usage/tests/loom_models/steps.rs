@@ -5,11 +5,11 @@ use crate::usage::steps::Next;
 
 /// Takes the same steps as `qc_usage_increase` and `qc_usage_decrease`.
 fn change_in_steps(usage: &Shared<Usage>, change: i64) {
-    let mut next = usage.add_to_words(change);
+    let mut next = usage.add_to_slots(change);
     let changed = loop {
         next = match next {
             Next::Done => break Changed::Done,
-            Next::Words(level) => level.add_to_words(change),
+            Next::Slots(level) => level.add_to_slots(change),
             Next::Totals(level) => level.add_to_totals(change),
             Next::Shard(level, unit) => level.add_to_shard(change, unit),
             Next::Finish(level, slow_path) => break level.finish_adding(change, slow_path),
