@@ -100,7 +100,7 @@ pub(super) fn end(generation: u64) {
             std::hint::spin_loop();
         }
     }
-    generations().pause_end.store(end_of_pause(sync::system_milliseconds(), start.elapsed()), Relaxed);
+    extend_pause(&generations().pause_end, sync::system_milliseconds(), start.elapsed());
     generations().fenced.fetch_max(generation + 1, Release);
 }
 
@@ -113,9 +113,11 @@ pub(in crate::usage) fn disable() {
     }
 }
 
-fn end_of_pause(now: u32, fence: Duration) -> u32 {
+/// Several threads can make a fence for the same generation, and the longest of their pauses applies.
+fn extend_pause(pause_end: &AtomicU32, now: u32, fence: Duration) {
     let pause = fence.saturating_mul(PAUSE_FACTOR).min(LONGEST_PAUSE);
-    now.wrapping_add(pause.as_millis() as u32 + 1)
+    let new = now.wrapping_add(pause.as_millis() as u32 + 1);
+    _ = pause_end.try_update(Relaxed, Relaxed, |old| (!is_paused(old, new)).then_some(new));
 }
 
 /// The clock wraps around every 49 days, so an old pause can recur that often, which only costs some speed.
@@ -128,10 +130,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_lasts_200_fences_but_at_most_10_seconds_even_if_the_clock_wraps() {
+    fn a_pause_lasts_200_times_the_longest_fence_but_at_most_10_seconds_even_if_the_clock_wraps() {
         for now in [0, 5_000, u32::MAX - 1] {
             for (microseconds, milliseconds) in [(1, 1), (15, 4), (4_000, 801), (3_600_000_000, 10_001)] {
-                let end = end_of_pause(now, Duration::from_micros(microseconds));
+                let pause_end = AtomicU32::new(now);
+                extend_pause(&pause_end, now, Duration::from_micros(microseconds));
+                extend_pause(&pause_end, now, Duration::ZERO);
+                let end = pause_end.load(Relaxed);
                 assert!(is_paused(end, now) && is_paused(end, now.wrapping_add(milliseconds - 1)));
                 assert!(!is_paused(end, now.wrapping_add(milliseconds)));
                 assert!(!is_paused(end, now.wrapping_add(1 << 31)));
