@@ -115,7 +115,7 @@ std::int64_t change(Usage& tracker, std::size_t kind, std::int64_t bytes) {
 template <std::size_t count>
 class Changes {
   public:
-    explicit Changes(int number) : number_(number) {
+    explicit Changes(int number) : number_(number), target_(number % count) {
         for (std::size_t index = 0; index < count; ++index) {
             trackers_[index].increase(initial_bytes);
             count_until_owner(trackers_[index]);
@@ -123,14 +123,18 @@ class Changes {
     }
 
     void owner_step() {
-        const std::size_t index = steps_ % count;
+        const std::size_t index = target_;
         delay_next_store();
-        by_owner_[index] += change(trackers_[index], steps_++ / count, 1);
+        by_owner_[index] += change(trackers_[index], steps_++, 1);
     }
 
     void take_over() {
         for (std::size_t turn = number_; turn < number_ + count; ++turn) {
-            by_second_[turn % count] += change(trackers_[turn % count], number_ / count + turn % count, 1000);
+            const std::size_t index = turn % count;
+            target_ = index;
+            // Vary the owner's head start, so that either thread can reach the tracker first.
+            for (volatile std::size_t left = number_ * 37 % 1'000; left > 0;) left = left - 1;
+            by_second_[index] += change(trackers_[index], number_ / count + index, 1000);
         }
     }
 
@@ -145,6 +149,7 @@ class Changes {
     static constexpr std::int64_t initial_bytes = 1'000'000;
     std::size_t number_;
     std::array<Usage, count> trackers_;
+    alignas(128) std::atomic<std::size_t> target_; // the tracker that both threads change next
     alignas(128) std::size_t steps_ = 0;
     std::array<std::int64_t, count> by_owner_{};
     alignas(128) std::array<std::int64_t, count> by_second_{};
