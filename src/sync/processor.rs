@@ -20,21 +20,35 @@ thread_local! {
 /// The number of the processor that runs this thread. The thread may move at any moment.
 #[inline(always)]
 pub(crate) fn processor() -> usize {
-    let system = rseq::processor().unwrap_or_else(ask_system);
+    look_up(1)
+}
+
+/// The same as `processor`, for the detection of contention. Samples are rare, so each ages a cached number by several
+/// lookups. Otherwise, threads that have moved apart would long seem to share a CPU.
+pub(crate) fn sampled_processor() -> usize {
+    look_up(8)
+}
+
+#[inline(always)]
+fn look_up(weight: u32) -> usize {
+    let system = rseq::processor().unwrap_or_else(|| ask_system(weight));
     #[cfg(test)]
     let system = PLAYED.get().unwrap_or(system);
     number_of(system).unwrap_or_else(|| give_number(system))
 }
 
 #[cfg(not(all(not(portable), target_arch = "aarch64", not(miri))))]
-use super::system::current_processor as ask_system;
+#[inline(always)]
+fn ask_system(_weight: u32) -> usize {
+    super::system::current_processor()
+}
 
 /// On aarch64, `sched_getcpu` makes a system call unless the C library uses rseq, because the vDSO lacks `getcpu`. Each
 /// thread then reuses the answer for a while. Until the next refresh, an outdated number can make two CPUs share a
 /// shard, or mislead the detection of contention. Neither affects the count.
 #[cfg(all(not(portable), target_arch = "aarch64", not(miri)))]
 #[inline]
-fn ask_system() -> usize {
+fn ask_system(weight: u32) -> usize {
     /// An operation can need several lookups, most of all at a limit or in a deep tree.
     const LOOKUPS_PER_SYSTEM_CALL: u32 = 512;
     thread_local! {
@@ -48,7 +62,7 @@ fn ask_system() -> usize {
         (_, 0) => (super::system::current_processor(), LOOKUPS_PER_SYSTEM_CALL),
         cached => cached,
     };
-    CACHED.set((number, lookups_left - 1));
+    CACHED.set((number, lookups_left.saturating_sub(weight)));
     number
 }
 
