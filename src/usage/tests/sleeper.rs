@@ -90,7 +90,7 @@ fn threads_are_woken_one_at_a_time_but_callbacks_do_not_wait_for_that() {
 fn a_request_that_ends_while_it_is_being_woken_lets_the_next_one_go_on() {
     let usage = full_tracker();
     let ticket = usage.reserve_async(200, drop).unwrap().unwrap();
-    usage.lock().waiters.get_mut().unwrap().waking = Some(ticket);
+    usage.lock().waiters.get_mut().unwrap().waking = std::num::NonZero::new(ticket);
     let next = Sleeper::new(&usage, Goal::Reserve(100));
     usage.decrease(100).unwrap();
     assert!(!next.is_granted());

@@ -38,7 +38,7 @@ pub(in crate::usage) const NO_PLACE: u64 = u64::MAX;
 /// Low-watermark notifications, for example, do not count (`Request::is_for_space_at`).
 pub(in crate::usage) const FOR_SPACE: u8 = 1;
 /// The request is queued at this tracker. A request that is only registered here has `Keys::NONE`, except that its
-/// `FOR_SPACE` flag may be set.
+/// `FOR_SPACE` and `OWN_ADMIT` flags may be set.
 pub(in crate::usage) const QUEUED: u8 = 1 << 1;
 /// The request belongs to a blocking call such as `reserve`, whose thread sleeps until the request is granted or fails.
 pub(in crate::usage) const SLEEPER: u8 = 1 << 2;
@@ -51,6 +51,9 @@ pub(in crate::usage) const ADMIT: u8 = 1 << 4;
 pub(in crate::usage) const COALESCING: u8 = 1 << 5;
 /// The request is a low-watermark notification, which the broker has made with `notify_below`.
 pub(in crate::usage) const LOW_WATERMARK: u8 = 1 << 6;
+/// The request is an asynchronous `admit` that was made at this tracker, and may be queued at a parent instead
+/// (`admit_order.rs`).
+pub(in crate::usage) const OWN_ADMIT: u8 = 1 << 7;
 
 impl Keys {
     pub const NONE: Keys = Keys {
@@ -80,6 +83,6 @@ impl Keys {
 
     /// Returns the keys that this request has once it is no longer queued at this tracker.
     pub fn dequeued(self) -> Keys {
-        Keys { kinds: self.kinds & FOR_SPACE, ..Keys::NONE }
+        Keys { kinds: self.kinds & (FOR_SPACE | OWN_ADMIT), ..Keys::NONE }
     }
 }

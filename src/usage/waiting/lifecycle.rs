@@ -21,7 +21,7 @@
 use super::callback::call_host;
 use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
-use super::keys::{ADMIT, FOR_SPACE, Keys, QUEUED};
+use super::keys::{FOR_SPACE, Keys, OWN_ADMIT, QUEUED};
 use super::pin::{Access, OwnRequest};
 use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
@@ -299,7 +299,9 @@ impl Usage {
     /// allocated on first use, from this tracker's heap (`own_heap`). The request's heap will not do, because it may
     /// belong to a child that is destroyed before this tracker.
     fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
-        let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
+        let mut keys = Keys::NONE;
+        keys.kinds |= if request.is_for_space_at(self) { FOR_SPACE } else { 0 };
+        keys.kinds |= if request.is_own_admit_at(self) { OWN_ADMIT } else { 0 };
         let heap = request.heap().clone();
         // Freeing `spare` or `node` calls the broker's allocator, which must not run under the tracker's lock. Both are
         // therefore declared before the lock guard, so that they are dropped after it.
@@ -332,6 +334,7 @@ impl Usage {
         waiters.waiting += u64::from(request.is_for_space_at(self));
         waiters.timer.futures += u32::from(request.asker == Asker::Future);
         waiters.requests.insert(node);
+        self.update_has_admits(waiters);
         Ok(())
     }
 
@@ -349,7 +352,7 @@ impl Usage {
         if let Some(waiters) = locked.waiters.get_mut() {
             waiters.queue(request, self.counter.limit(), is_coalescing, child_usage);
         }
-        self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
+        self.update_has_admits(&locked.waiters);
         self.counter.require_wakeups()
     }
 
@@ -380,11 +383,16 @@ impl Usage {
         let ticket = request.ticket;
         let node = waiters.requests.remove(ticket);
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
-        let was_waking = waiters.waking.take_if(|waking| *waking == ticket).is_some();
-        // Removing the request can unblock others. If it was queued, they may have been behind it in line. If it was in
-        // `Waiters::waking`, no other blocked thread could be woken here until now.
-        let wakeups =
-            if was_queued || was_waking { self.counter.require_wakeups() } else { Wakeups::NotNeeded };
+        let was_waking = waiters.waking.take_if(|waking| waking.get() == ticket).is_some();
+        let was_awaited = waiters.awaited_admit.take_if(|awaited| awaited.get() == ticket).is_some();
+        self.update_has_admits(waiters);
+        // Removing the request can unblock others. If it was queued or awaited, they may have been behind it in line. If
+        // it was in `Waiters::waking`, no other blocked thread could be woken here until now.
+        let wakeups = if was_queued || was_awaited || was_waking {
+            self.counter.require_wakeups()
+        } else {
+            Wakeups::NotNeeded
+        };
         let needs_no_timer =
             node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
         if node.is_some() && request.is_for_space_at(self) {
@@ -409,7 +417,13 @@ impl Access<'_> {
     /// Grants the request, or queues it at the level that refuses it. `queued_at` is the level where it has been queued
     /// so far, or `None` on the first attempt.
     pub(in crate::usage) fn attempt(self, queued_at: Option<&Usage>) -> (EndResult, Wakeups) {
-        let (charge, mut wakeups) = self.payer().charge(self.goal, Some(&self));
+        let (charge, mut wakeups) = if let Goal::Admit(_) = self.goal
+            && let Some(level) = self.level_that_blocks_admit(queued_at)
+        {
+            (Charge::RefusedBy(level), Wakeups::Needed)
+        } else {
+            self.payer().charge(self.goal, Some(&self))
+        };
         if let Some(level) = queued_at
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
         {

@@ -9,7 +9,8 @@
 //! 1. After `update`, one of three things is true:
 //!    - It has selected a request.
 //!    - A blocked thread has been woken (`Waiters::waking`), and will call `update` again through the wake-ups.
-//!    - No request can proceed until the usage falls below the lower bound or a timeout expires.
+//!    - No request can proceed until the usage falls below the lower bound, a timeout expires, or
+//!      `Waiters::awaited_admit` is unregistered.
 //! 2. If a queued request would fit but the bytes are set aside, `wants_alarm` is set. If threads are blocked here, the
 //!    one with the newest request then wakes by itself within 10 ms (`set_alarm`), and checks whether the first
 //!    reservation in line has stalled.
@@ -28,6 +29,7 @@ use crate::memory::{Empty, Heap, Shared};
 use crate::sync::{self, Ordering::Relaxed};
 use crate::usage::counter::Counter;
 use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 /// A context switch costs more than handling a message. So during its first 10 ms of sleep, a thread is woken only once
@@ -55,7 +57,10 @@ pub(in crate::usage) struct Waiters {
     pub fairness: Fairness,
     /// The ticket of a request whose thread has been woken, but has not run yet. To avoid a thundering herd, no other
     /// thread is woken meanwhile. Once the woken thread runs, it wakes the next one if enough memory is left.
-    pub waking: Option<u64>,
+    pub waking: Option<NonZeroU64>,
+    /// The ticket of an `admit` request that was made here, and that a newer one has found between two levels. No newer
+    /// `admit` is selected here until that request is unregistered (`admit_order.rs`).
+    pub awaited_admit: Option<NonZeroU64>,
     /// Whether a queued request would fit, but the bytes are set aside for the first reservation in line. The tracker
     /// then has to check periodically whether that reservation has stalled: see `set_alarm` and `timer.rs`.
     pub wants_alarm: bool,
@@ -69,6 +74,7 @@ const NO_WAITERS: Waiters = Waiters {
     requests: Treap::EMPTY,
     fairness: Fairness::IDLE,
     waking: None,
+    awaited_admit: None,
     wants_alarm: false,
     timer: Subscription::NONE,
     waiting: 0,
@@ -210,7 +216,9 @@ impl Waiters {
         self.apply_fairness(free, refused.unwrap_or(merged.need), counter, timing, grace);
         let percent = if merged.below > 0 { percent_of(usage, limit) as i32 } else { 0 };
         let below = self.requests.oldest(|keys| keys.below > percent);
-        let admit = self.oldest_admit();
+        let admit = self
+            .oldest_admit()
+            .filter(|it| self.awaited_admit.is_none_or(|awaited| it.ticket <= awaited.get()));
         let admit_needs = match admit {
             Some(oldest) if oldest.keys.has(COALESCING) => (limit / COALESCING_DIVISOR).max(1),
             Some(_) => 1,

@@ -15,7 +15,6 @@
 //!    miss work that those calls have left.
 
 use super::callback::call_host;
-use super::keys::ADMIT;
 use super::lifecycle::EndResult;
 use super::listener::Listener;
 use super::timer;
@@ -24,6 +23,7 @@ use crate::memory::Shared;
 use crate::sync::{self, MutexGuard, Ordering::*, tsan};
 use crate::usage::counter::{Interest, Wakeups};
 use crate::usage::tracker::{Locked, Usage};
+use std::num::NonZeroU64;
 
 /// The exact usage and the pending work of a tracker, at the moment when its bounds were updated.
 pub(in crate::usage) struct Snapshot {
@@ -140,7 +140,7 @@ impl Shared<Usage> {
         if request.is_sleeper()
             && let Some(waiters) = locked.waiters.get_mut()
         {
-            waiters.waking = Some(ticket);
+            waiters.waking = NonZeroU64::new(ticket);
         }
         let (ending, wakeups) =
             self.with_origin_pinned(locked, request, |request| request.attempt(Some(self)));
@@ -151,7 +151,7 @@ impl Shared<Usage> {
         if ending != EndResult::WokeThread
             && let Some(waiters) = locked.waiters.get_mut()
         {
-            waiters.waking.take_if(|waking| *waking == ticket);
+            waiters.waking.take_if(|waking| waking.get() == ticket);
         }
         (locked, wakeups)
     }
@@ -243,7 +243,7 @@ impl Usage {
                 tracks_percent: locked.listener.is_some(),
             }
         });
-        self.has_admits.store(locked.waiters.has(ADMIT), Relaxed);
+        self.update_has_admits(&locked.waiters);
         Snapshot { usage, next }
     }
 }

@@ -302,6 +302,56 @@ fn the_older_of_two_admits_is_granted() {
     });
 }
 
+/// Returns a request for so many bytes that it fills both levels, so that no second one can be granted.
+fn large_admit(usage: &Shared<Usage>) -> Pending {
+    Pending::new(usage, Goal::Admit(20), Asker::Broker, || ()).unwrap()
+}
+
+/// A release at the child makes this thread move the older request to the parent, which is still full. Meanwhile, the
+/// other thread frees the parent and sends the producer's next message.
+#[test]
+fn a_new_admit_does_not_overtake_one_that_moves_to_the_parent() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(5, Some(&parent));
+        child.change(5);
+        parent.change(6);
+        let older = large_admit(&child);
+        let other = spawn(1, &child, |child| {
+            child.parent().unwrap().change(-6);
+            assert!(child.admit_async(20, |_| {}).unwrap().is_some(), "the newer request was granted first");
+        });
+        child.change(-1);
+        other.join().unwrap();
+        assert!(older.is_granted());
+        drop(older);
+        child.check(24);
+    });
+}
+
+/// The older request waits at the parent, and the newer one at the child, which has filled up since. A release at the
+/// parent makes this thread move the older request to the child, while the other thread frees the child.
+#[test]
+fn a_queued_admit_does_not_overtake_one_that_moves_to_the_child() {
+    model(1, || {
+        let parent = tracker(10, None);
+        let child = tracker(5, Some(&parent));
+        parent.change(10);
+        let older = large_admit(&child);
+        child.change(5);
+        let newer = large_admit(&child);
+        let other = spawn(1, &child, |child| child.change(-1));
+        parent.change(-10);
+        other.join().unwrap();
+        assert!(!newer.is_granted(), "the newer request was granted first");
+        assert!(older.is_granted());
+        drop(older);
+        assert!(newer.is_granted());
+        drop(newer);
+        child.check(4);
+    });
+}
+
 #[test]
 fn a_child_that_is_dropped_during_a_grant_leaves_no_bytes() {
     model(1, || {
