@@ -14,8 +14,8 @@
 //! 1. The broker's asynchronous `admit` is not granted while an older one with the same origin has no outcome.
 //! 2. `Waiters::awaited_admit` names a request that is registered at that level, and holds up only newer requests. The
 //!    thread that unregisters it clears the field and runs the wake-ups.
-//! 3. `Usage::has_admits` is true while an `admit` is queued at that level, or one with `OWN_ADMIT` is registered there.
-//!    A new asynchronous `admit` then skips the fast path, and is checked here.
+//! 3. `Usage::has_admits` is true while an `admit` is queued at that level, or one with `OWN_ADMIT` is registered
+//!    there. A new asynchronous `admit` then skips the fast path, and is checked here.
 
 use super::goal::Goal;
 use super::keys::{ADMIT, OWN_ADMIT};
@@ -37,8 +37,8 @@ impl Request {
             && ptr::eq(level, &**self.origin)
     }
 
-    /// Returns the level at which this `admit` request has to wait, because that level is full or an older request comes
-    /// first. `selected_at` is the level whose notifier has just selected the request as its oldest `admit`.
+    /// Returns the level at which this `admit` request has to wait, because that level is full or an older request
+    /// comes first. `selected_at` is the level whose notifier has just selected the request as its oldest `admit`.
     pub(super) fn level_that_blocks_admit(&self, selected_at: Option<&Usage>) -> Option<&Usage> {
         let mut predecessor = None;
         for level in self.payer().levels() {

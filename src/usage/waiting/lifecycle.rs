@@ -36,7 +36,6 @@ use crate::usage::tracker::{Usage, full};
 use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
 use std::cell::Cell;
-use std::task::Waker;
 use std::time::Duration;
 
 /// Whether a call of `attempt` or `end` has ended the request, that is, has set its outcome.
@@ -44,7 +43,10 @@ use std::time::Duration;
 pub(in crate::usage) enum EndResult {
     /// The request still waits, or another call has ended it or is about to.
     NotEnded,
+    /// This call has ended the request, and the thread that made the request will unregister it.
     Ended,
+    /// This call has ended and unregistered the request.
+    Unregistered,
     /// This call has ended the request, and woken its sleeping thread.
     WokeThread,
 }
@@ -356,6 +358,13 @@ impl Usage {
         self.counter.require_wakeups()
     }
 
+    /// Takes a request out of this level's queue. Only the notifier does that, and it updates the bounds afterwards.
+    fn dequeue(&self, request: &Request) {
+        if let Some(waiters) = self.lock().waiters.get_mut() {
+            waiters.dequeue(request.ticket);
+        }
+    }
+
     /// Unregisters a request here and at all parents. `waited` is the request's waiting time for the statistics, or
     /// `None` if registration failed.
     fn unregister(&self, request: &Request, waited: Option<Duration>) -> Wakeups {
@@ -382,7 +391,10 @@ impl Usage {
         let waiters = locked.waiters.get_mut()?;
         let ticket = request.ticket;
         let node = waiters.requests.remove(ticket);
-        let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED));
+        // A future that is granted while it is queued here was retried by this level's notifier, which is about to
+        // update the bounds anyway.
+        let is_granted_future = request.asker == Asker::Future && request.is_granted();
+        let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED)) && !is_granted_future;
         let was_waking = waiters.waking.take_if(|waking| waking.get() == ticket).is_some();
         let was_awaited = waiters.awaited_admit.take_if(|awaited| awaited.get() == ticket).is_some();
         self.update_has_admits(waiters);
@@ -424,11 +436,14 @@ impl Access<'_> {
         } else {
             self.payer().charge(self.goal, Some(&self))
         };
+        // A future has no callback, so `end` unregisters it right after the grant, which also takes it out of the queue.
+        let mut still_queued_at = None;
         if let Some(level) = queued_at
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
         {
-            if let Some(waiters) = level.lock().waiters.get_mut() {
-                waiters.dequeue(self.ticket);
+            match charge {
+                Charge::Counted if self.asker == Asker::Future => still_queued_at = Some(level),
+                _ => level.dequeue(&self),
             }
             self.moved_from.store(level.address(), Relaxed);
             level.forget_refused_goal(self.goal);
@@ -440,8 +455,9 @@ impl Access<'_> {
             return (EndResult::NotEnded, wakeups | level.enqueue(&self));
         }
         // The bytes are charged, but another thread may have cancelled the request, or be about to fail it in
-        // `end_all`. Nobody would ever release the bytes then, so the last line of this function subtracts them.
+        // `end_all`. Nobody would ever release the bytes then, so this function then subtracts them.
         // `is_doomed` tests for the given `Doom` or a higher one, so `NewLimit` also covers `Stop` and `Close`.
+        let mut ending = EndResult::NotEnded;
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
                 // The call may have been refused just before it made this request, and groups could still evict for
@@ -449,36 +465,45 @@ impl Access<'_> {
                 // level refused. Discard the refusal at all of them.
                 self.payer().levels().for_each(|level| level.forget_refused_goal(self.goal));
             }
-            let (ending, more) = self.end(Outcome::Granted);
+            let more;
+            (ending, more) = self.end(Outcome::Granted);
             wakeups |= more;
-            if ending != EndResult::NotEnded {
-                return (ending, wakeups);
-            }
         }
-        (EndResult::NotEnded, wakeups | self.payer().add(-self.bytes()).wakeups())
+        if ending != EndResult::Unregistered
+            && let Some(level) = still_queued_at
+        {
+            level.dequeue(&self);
+        }
+        if ending == EndResult::NotEnded {
+            wakeups |= self.payer().add(-self.bytes()).wakeups();
+        }
+        (ending, wakeups)
     }
 
     /// Sets the request's outcome, unless the request already has one. For any outcome but `Cancelled`, this method
     /// then wakes the request's thread or task, or runs its callback.
     pub(super) fn end(self, outcome: Outcome) -> (EndResult, Wakeups) {
-        match self.decide(outcome) {
-            None => return (EndResult::NotEnded, Wakeups::NotNeeded),
+        let Some((stage, waker)) = self.decide(outcome) else {
+            return (EndResult::NotEnded, Wakeups::NotNeeded);
+        };
+        match stage {
             // In these two stages, the thread that made the request will see the outcome and unregister it.
-            Some(Stage::Sleeping) => return (EndResult::WokeThread, Wakeups::NotNeeded),
-            Some(Stage::Running) => return (EndResult::Ended, Wakeups::NotNeeded),
-            Some(stage) => debug_assert!(stage == Stage::Published, "a request gets one outcome"),
+            Stage::Sleeping => return (EndResult::WokeThread, Wakeups::NotNeeded),
+            Stage::Running => return (EndResult::Ended, Wakeups::NotNeeded),
+            _ => debug_assert!(stage == Stage::Published, "a request gets one outcome"),
         }
-        let tells_asker = outcome != Outcome::Cancelled;
         let mut wakeups = Wakeups::NotNeeded;
-        if tells_asker && let Some(callback) = &self.callback {
+        if outcome != Outcome::Cancelled
+            && let Some(callback) = &self.callback
+        {
             wakeups |= self.origin.before_callback();
             call_host(|| callback(outcome));
         }
         wakeups |= self.unregister();
-        if tells_asker && self.asker == Asker::Future {
-            call_host(|| self.take_waker().into_iter().for_each(Waker::wake));
+        if let Some(waker) = waker {
+            call_host(|| waker.wake());
         }
-        (EndResult::Ended, wakeups)
+        (EndResult::Unregistered, wakeups)
     }
 
     fn unregister(self) -> Wakeups {

@@ -53,18 +53,21 @@ impl Pending {
         self.request.has_outcome()
     }
 
+    #[cfg_attr(not(feature = "async"), allow(dead_code, reason = "only futures ask why they failed"))]
     pub fn outcome(&self) -> Option<Outcome> {
         self.request.outcome()
     }
 
     pub fn is_granted(&self) -> bool {
-        self.outcome() == Some(Outcome::Granted)
+        self.request.is_granted()
     }
 
     /// Cancels the request if it still waits. Returns the granted bytes, which the caller now has to release, or 0 if
     /// there are none.
     pub fn take(&mut self) -> u64 {
-        self.wakeups |= self.request.access().end(Outcome::Cancelled).1;
+        if !self.has_outcome() {
+            self.wakeups |= self.request.access().end(Outcome::Cancelled).1;
+        }
         if self.is_granted() && !std::mem::replace(&mut self.is_taken, true) {
             self.request.bytes() as u64
         } else {
@@ -82,14 +85,14 @@ impl Pending {
         goal: Goal,
         waker: std::task::Waker,
     ) -> Result<Pending> {
-        Pending::submit(usage, Request::new(usage, goal, Asker::Future, None).with_waker(waker))
+        Pending::submit(usage, Request::with_waker(usage, goal, waker))
     }
 
     /// Returns the outcome, or stores `waker` to be woken when there is one. If the request still waits, this also
     /// checks at each of its levels whether the first reservation in line has stalled. The timer thread (`timer.rs`)
     /// does not make that check itself, but wakes a waiting task so that its poll does.
     pub(in crate::usage) fn poll(&self, waker: &std::task::Waker) -> Option<Outcome> {
-        if let Some(outcome) = self.request.listen(waker) {
+        if let Some(outcome) = self.outcome().or_else(|| self.request.listen(waker)) {
             return Some(outcome);
         }
         super::timer::on_poll(&self.request.origin);

@@ -43,8 +43,13 @@ impl<T> Node<T> {
         if ticket < self.ticket { &mut self.older } else { &mut self.newer }
     }
 
-    fn merge_keys(&mut self) {
-        self.merged = self.keys.merge(self.older.merged()).merge(self.newer.merged());
+    /// Recomputes the merged keys, and returns whether they have changed.
+    #[inline]
+    fn merge_keys(&mut self) -> bool {
+        let with =
+            |keys: Keys, child: &Treap<T>| child.0.as_ref().map_or(keys, |child| keys.merge(child.merged));
+        let merged = with(with(self.keys, &self.older), &self.newer);
+        std::mem::replace(&mut self.merged, merged) != merged
     }
 }
 
@@ -69,7 +74,14 @@ impl<T> Treap<T> {
     /// Returns the oldest node whose keys meet `condition`. The condition must also hold for any merged keys that
     /// include a matching node, or the search would skip that subtree.
     pub fn oldest(&self, condition: impl Fn(&Keys) -> bool + Copy) -> Option<&Node<T>> {
-        self.oldest_from(0, condition)
+        let mut node = self.0.as_deref().filter(|node| condition(&node.merged))?;
+        loop {
+            node = match node.older.0.as_deref() {
+                Some(older) if condition(&older.merged) => older,
+                _ if condition(&node.keys) => return Some(node),
+                _ => node.newer.0.as_deref()?,
+            };
+        }
     }
 
     /// Like `oldest`, but ignores nodes whose ticket is less than `ticket`.
@@ -94,12 +106,15 @@ impl<T> Treap<T> {
 
     /// The node with this ticket, or else the next newer one.
     pub fn first_from(&self, ticket: u64) -> Option<&Node<T>> {
-        let node = self.0.as_deref()?;
-        match node.ticket.cmp(&ticket) {
-            std::cmp::Ordering::Less => node.newer.first_from(ticket),
-            std::cmp::Ordering::Equal => Some(node),
-            std::cmp::Ordering::Greater => node.older.first_from(ticket).or(Some(node)),
+        let (mut tree, mut next_newer) = (self, None);
+        while let Some(node) = tree.0.as_deref() {
+            match node.ticket.cmp(&ticket) {
+                std::cmp::Ordering::Less => tree = &node.newer,
+                std::cmp::Ordering::Equal => return Some(node),
+                std::cmp::Ordering::Greater => (tree, next_newer) = (&node.older, Some(node)),
+            }
         }
+        next_newer
     }
 
     pub fn get(&self, ticket: u64) -> Option<&Node<T>> {
@@ -113,7 +128,12 @@ impl<T> Treap<T> {
                 node.side(new.ticket).insert(new);
             }
             root => {
-                (new.older, new.newer) = Treap(root.take()).split(new.ticket);
+                // A new request is nearly always the newest one, in which case there is nothing to split off.
+                let tree = Treap(root.take());
+                (new.older, new.newer) = match tree.first_from(new.ticket) {
+                    None => (tree, Treap::EMPTY),
+                    Some(_) => tree.split(new.ticket),
+                };
                 new.merge_keys();
                 *root = Some(new);
             }
@@ -129,6 +149,7 @@ impl<T> Treap<T> {
             node.merge_keys();
             Some(old)
         })
+        .0
     }
 
     pub fn remove(&mut self, ticket: u64) -> Option<Box<Node<T>, Heap>> {
@@ -137,21 +158,18 @@ impl<T> Treap<T> {
             *subtree = node.older.take().join(node.newer.take());
             Some(node)
         })
+        .0
     }
 
     /// Calls `change` on the subtree whose root has this ticket, or on an empty one if there is no such node. It then
-    /// updates the merged keys of the ancestors.
-    fn at<R>(&mut self, ticket: u64, change: impl FnOnce(&mut Treap<T>) -> R) -> R {
+    /// updates the merged keys of the ancestors, up to the first one whose keys stay the same. Returns the result of
+    /// `change`, and whether the merged keys of this subtree may have changed.
+    fn at<R>(&mut self, ticket: u64, change: impl FnOnce(&mut Treap<T>) -> R) -> (R, bool) {
         let Some(node) = self.0.as_deref_mut().filter(|node| node.ticket != ticket) else {
-            return change(self);
+            return (change(self), true);
         };
-        let side = node.side(ticket);
-        let before = side.merged();
-        let result = side.at(ticket, change);
-        if side.merged() != before {
-            node.merge_keys();
-        }
-        result
+        let (result, has_changed) = node.side(ticket).at(ticket, change);
+        (result, has_changed && node.merge_keys())
     }
 
     fn take(&mut self) -> Treap<T> {

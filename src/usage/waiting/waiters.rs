@@ -95,6 +95,10 @@ impl Empty for Waiters {
     }
 }
 
+fn older_of<'a, T>(a: Option<&'a Node<T>>, b: Option<&'a Node<T>>) -> Option<&'a Node<T>> {
+    a.filter(|a| b.is_none_or(|b| a.ticket < b.ticket)).or(b)
+}
+
 impl Waiters {
     pub fn get(&self, ticket: u64) -> Option<&Shared<Request>> {
         self.requests.get(ticket).map(|node| &node.value)
@@ -213,7 +217,9 @@ impl Waiters {
     ) -> Plan {
         let (limit, merged) = (counter.limit(), self.requests.merged());
         let free = limit - usage.max(0);
-        self.apply_fairness(free, refused.unwrap_or(merged.need), counter, timing, grace);
+        if merged.place != NO_PLACE || self.fairness.first.is_some() || grace.is_some() {
+            self.apply_fairness(free, refused.unwrap_or(merged.need), counter, timing, grace);
+        }
         let percent = if merged.below > 0 { percent_of(usage, limit) as i32 } else { 0 };
         let below = self.requests.oldest(|keys| keys.below > percent);
         let admit = self
@@ -224,9 +230,9 @@ impl Waiters {
             Some(_) => 1,
             None => NO_NEED,
         };
-        let candidates =
-            [below, admit.filter(|_| admit_needs <= free), self.next_in_line(free, counter, timing)];
-        if let Some(next) = candidates.into_iter().flatten().min_by_key(|node| node.ticket) {
+        let (admit, in_line) =
+            (admit.filter(|_| admit_needs <= free), self.next_in_line(free, counter, timing));
+        if let Some(next) = older_of(older_of(below, admit), in_line) {
             let waits_for_thread = next.keys.has(SLEEPER) && self.waking.is_some();
             let next = (!waits_for_thread).then_some(next.ticket);
             self.wants_alarm = false;

@@ -144,6 +144,45 @@ fn a_future_that_leaves_makes_way_for_the_next_one() {
     });
 }
 
+/// The second future leaves the bounds to the first one, which the other thread either grants or drops meanwhile.
+#[test]
+fn a_future_that_joins_a_line_does_not_miss_a_release() {
+    for goal in [Goal::Admit(2), Goal::Reserve(2)] {
+        for drops_first in [false, true] {
+            model(2, move || {
+                let usage = tracker(10, None);
+                usage.change(10);
+                let first = Pending::with_waker(&usage, goal, Waker::noop().clone()).unwrap();
+                let other = spawn(1, &usage, move |usage| {
+                    let _kept = (!drops_first).then_some(first);
+                    usage.change(-10);
+                });
+                let second = Pending::with_waker(&usage, goal, Waker::noop().clone()).unwrap();
+                other.join().unwrap();
+                assert!(second.is_granted());
+                drop(second);
+                usage.check(0);
+            });
+        }
+    }
+}
+
+/// If the grant comes before the request is published, the notifier does not unregister it. The request must leave the
+/// queue all the same, or the notifier would retry it until the submitting thread runs again.
+#[test]
+fn a_future_that_is_granted_during_its_submission_does_not_keep_the_notifier_spinning() {
+    model(1, || {
+        let usage = tracker(10, None);
+        usage.change(10);
+        let other = spawn(1, &usage, |usage| usage.change(-10));
+        let future = Pending::with_waker(&usage, Goal::Admit(2), Waker::noop().clone()).unwrap();
+        other.join().unwrap();
+        assert!(future.is_granted());
+        drop(future);
+        usage.check(0);
+    });
+}
+
 /// The last future is polled while another thread releases the memory. The other two are never polled.
 #[test]
 fn all_futures_that_fit_are_granted_and_woken() {
