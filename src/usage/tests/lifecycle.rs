@@ -20,8 +20,8 @@ fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() 
             // If the spawned thread takes longer than this sleep, the reservation fails its first check, and the test
             // still passes.
             thread::sleep(Duration::from_millis(2));
-            _ = group.counter.add(100, sync::processor);
-            _ = broker.counter.add(-100, sync::processor);
+            _ = group.counter.add(100, sync::processor());
+            _ = broker.counter.add(-100, sync::processor());
         });
         assert_eq!((queue.bytes(), group.bytes(), broker.bytes()), (0, 100, 0));
     }
@@ -97,8 +97,8 @@ fn a_page_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
             let queue = &queue;
             scope.spawn(move || assert!(queue.reserve_exactly(page).is_err()));
             thread::sleep(Duration::from_millis(2));
-            _ = tenant.counter.add(90, sync::processor);
-            _ = broker.counter.add(-100, sync::processor);
+            _ = tenant.counter.add(90, sync::processor());
+            _ = broker.counter.add(-100, sync::processor());
         });
         assert_eq!((queue.bytes(), tenant.bytes(), broker.bytes()), (0, 90, 0));
     }
