@@ -7,11 +7,13 @@
 //! That check locks one level at a time, and a notifier moves a request by dequeueing it at one level and then queueing
 //! it at another. The check can thus miss an older request that is being moved. Between requests of different trackers,
 //! this looks as if the release that caused the move had come a little later. Between asynchronous requests of the same
-//! tracker, it would reorder a producer's messages. Such requests therefore carry the flag `OWN_ADMIT` at their origin,
-//! where they stay registered during a move. A root needs no such flag, because its requests never move.
+//! tracker, it would grant a producer's requests out of order. From its first refusal, such a request therefore carries
+//! the flag `OWN_ADMIT` at its origin, where it stays registered during a move. A root needs no such flag, because its
+//! requests never move.
 //!
 //! # Invariants
-//! 1. The broker's asynchronous `admit` is not granted while an older one with the same origin has no outcome.
+//! 1. Once the broker's asynchronous `admit` has been refused, no newer one with the same origin is charged before it,
+//!    unless it fails. Only the grants are ordered: the newer call can return before the older one's callback has run.
 //! 2. `Waiters::awaited_admit` names a request that is registered at that level, and holds up only newer requests. The
 //!    thread that unregisters it clears the field and runs the wake-ups.
 //! 3. `Usage::has_admits` is true while an `admit` is queued at that level, or one with `OWN_ADMIT` is registered
@@ -27,9 +29,20 @@ use std::num::NonZeroU64;
 use std::ptr;
 
 impl Request {
-    /// Whether this request has the flag `OWN_ADMIT` at `level`. Cursors have no messages to keep in order, and their
+    /// Sets `OWN_ADMIT` after the first refusal, before the request is queued. A request that nothing has refused must not
+    /// have the flag. It would send other threads' admits down the slow path, where they would do the same to the next.
+    pub(super) fn keep_order_at_origin(&self) {
+        if self.is_own_admit_at(&self.origin)
+            && let Some(waiters) = self.origin.lock().waiters.get_mut()
+        {
+            waiters.requests.change_keys(self.ticket, |keys| keys.kinds |= OWN_ADMIT);
+            self.origin.update_has_admits(waiters);
+        }
+    }
+
+    /// Whether this request gets the flag `OWN_ADMIT` at `level`. Cursors have no messages to keep in order, and their
     /// requests can be for a parent alone.
-    pub(super) fn is_own_admit_at(&self, level: &Usage) -> bool {
+    fn is_own_admit_at(&self, level: &Usage) -> bool {
         matches!(self.goal, Goal::Admit(_))
             && !self.is_sleeper()
             && !matches!(self.asker, Asker::Cursor { .. })

@@ -21,7 +21,7 @@
 use super::callback::call_host;
 use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
-use super::keys::{FOR_SPACE, Keys, OWN_ADMIT, QUEUED};
+use super::keys::{FOR_SPACE, Keys, QUEUED};
 use super::pin::{Access, OwnRequest};
 use super::request::{Asker, Doom, Outcome, Request, Stage};
 use super::timer;
@@ -301,9 +301,7 @@ impl Usage {
     /// allocated on first use, from this tracker's heap (`own_heap`). The request's heap will not do, because it may
     /// belong to a child that is destroyed before this tracker.
     fn register(&self, request: Shared<Request>, own_heap: &Heap) -> Result<()> {
-        let mut keys = Keys::NONE;
-        keys.kinds |= if request.is_for_space_at(self) { FOR_SPACE } else { 0 };
-        keys.kinds |= if request.is_own_admit_at(self) { OWN_ADMIT } else { 0 };
+        let keys = Keys { kinds: if request.is_for_space_at(self) { FOR_SPACE } else { 0 }, ..Keys::NONE };
         let heap = request.heap().clone();
         // Freeing `spare` or `node` calls the broker's allocator, which must not run under the tracker's lock. Both are
         // therefore declared before the lock guard, so that they are dropped after it.
@@ -336,7 +334,6 @@ impl Usage {
         waiters.waiting += u64::from(request.is_for_space_at(self));
         waiters.timer.futures += u32::from(request.asker == Asker::Future);
         waiters.requests.insert(node);
-        self.update_has_admits(waiters);
         Ok(())
     }
 
@@ -449,13 +446,16 @@ impl Access<'_> {
             level.forget_refused_goal(self.goal);
         }
         if let Charge::RefusedBy(level) = charge {
+            if queued_at.is_none() {
+                self.keep_order_at_origin();
+            }
             // Queue the request even if it is already queued at that level, to recompute its search keys. With stale
             // keys, for example after its queue has stopped being a small queue, `Waiters::update` could keep selecting
             // a request that `charge` keeps refusing, and the notifier would loop indefinitely.
             return (EndResult::NotEnded, wakeups | level.enqueue(&self));
         }
         // The bytes are charged, but another thread may have cancelled the request, or be about to fail it in
-        // `end_all`. Nobody would ever release the bytes then, so this function then subtracts them.
+        // `end_all`. Nobody would ever release the bytes then, so this function subtracts them at its end.
         // `is_doomed` tests for the given `Doom` or a higher one, so `NewLimit` also covers `Stop` and `Close`.
         let mut ending = EndResult::NotEnded;
         if !self.is_doomed(Doom::NewLimit) {

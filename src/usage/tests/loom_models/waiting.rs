@@ -352,6 +352,21 @@ fn a_queued_admit_does_not_overtake_one_that_moves_to_the_child() {
     });
 }
 
+/// Otherwise, each admit would force the next onto the slow path, long after the tracker has stopped being full.
+#[test]
+fn an_admit_that_is_granted_at_once_does_not_make_another_wait() {
+    model(1, || {
+        let parent = tracker(100, None);
+        let child = tracker(0, Some(&parent));
+        let other = spawn(1, &child, |child| assert_eq!(child.admit_async(1, |_| {}), Ok(None)));
+        let request = large_admit(&child);
+        other.join().unwrap();
+        drop(request);
+        assert_eq!(child.stats().waits, 1);
+        child.check(1);
+    });
+}
+
 #[test]
 fn a_child_that_is_dropped_during_a_grant_leaves_no_bytes() {
     model(1, || {
