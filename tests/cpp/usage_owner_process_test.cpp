@@ -5,8 +5,10 @@
 
 #include <csignal>
 #include <ctime>
+#include <fstream>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <thread>
@@ -148,6 +150,28 @@ void constant_hand_overs_wait_200_times_as_long_as_a_barrier_took() {
     while (barriers < (is_sample ? 2 : 3)) hand_over_a_new_tracker();
 }
 
+// A plugin can have a copy of the library of its own. If a barrier that it makes did not end the ownership that the first
+// copy has granted, the owner would go on counting, and its changes would be lost.
+void another_copy_of_the_library_ends_the_first_ones_ownership() {
+    Dl_info library{};
+    CHECK(dladdr(qc_status_string(QC_OK), &library) != 0);
+    const int file = memfd_create("copy", 0);
+    const std::string path = "/proc/self/fd/" + std::to_string(file);
+    CHECK(std::ofstream(path) << std::ifstream(library.dli_fname).rdbuf());
+    void* const copy = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
+    CHECK(copy != nullptr);
+    const auto increase = reinterpret_cast<qc_status (*)(qc_usage*, std::uint64_t)>(dlsym(copy, "qc_usage_increase"));
+
+    Usage first(limit), second(limit);
+    count_until_owner(first);
+    count_until_owner(second);
+    on_another_thread([&] { CHECK_EQUAL(increase(first.c_ptr(), 1), QC_OK); });
+    CHECK_EQUAL(barriers, 1);
+    take_over(second);
+    CHECK_EQUAL(barriers, 1);
+    CHECK_EQUAL(first.bytes(), changes_to_own + 1);
+}
+
 // --- Fork
 
 void a_fork_leaves_both_copies_of_an_owned_tracker_exact() {
@@ -274,6 +298,7 @@ int main() {
     run_in_child(the_bytes_of_an_owner_that_has_exited_are_not_lost);
     run_in_child(moving_many_queues_to_another_thread_makes_one_barrier);
     run_in_child(constant_hand_overs_wait_200_times_as_long_as_a_barrier_took);
+    run_in_child(another_copy_of_the_library_ends_the_first_ones_ownership);
     run_in_child(a_fork_leaves_both_copies_of_an_owned_tracker_exact);
     run_in_child(a_child_can_take_over_from_an_owner_that_exists_only_in_its_parent);
 

@@ -1,9 +1,9 @@
 //! Ends the ownership of all counters with one heavy fence, and bounds the time that the process spends in such fences.
 //!
-//! A heavy fence takes about 15 µs, and interrupts every CPU of the process. With one fence per counter, moving 10,000
-//! queues to another thread would stall it for 150 ms. So, as in HotSpot's bulk revocation of biased locks, ownership
-//! (`owner.rs`) is granted for the current *generation* of the process, and one fence ends that generation for all
-//! counters. Their owners notice at their next change, and step down without a system call.
+//! A heavy fence takes 5 to 15 µs on two CPUs, and interrupts every CPU of the process. With one fence per counter,
+//! moving 10,000 queues to another thread would stall it for up to 150 ms. So, as in HotSpot's bulk revocation of biased
+//! locks, ownership (`owner.rs`) is granted for the current *generation* of the process, and one fence ends that generation
+//! for all counters. Their owners notice at their next change, and step down without a system call.
 //!
 //! The next generation grants no ownership until a pause of `PAUSE_FACTOR` times the duration of the fence has passed.
 //! That bounds the cost for any pattern of hand-overs, and adapts to machines on which a fence is slower.
@@ -19,7 +19,7 @@
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Ordering::*, tsan};
 use std::time::Duration;
 
-/// Limits the fences to 0.5 % of a thread's time, or 5 ms in any second.
+/// Limits the fences to 0.5 % of a thread's time. In any one second, they take 5 ms plus the duration of the last one.
 const PAUSE_FACTOR: u32 = 200;
 /// A fence can seem to take arbitrarily long, for example if a debugger stops the process.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ const WAIT_WITHOUT_FENCE: Duration = Duration::from_millis(5);
 
 /// Every owner reads `current` for every change, so nothing that is often written may share its cache lines.
 #[repr(align(128))]
-struct Generations {
+pub(in crate::usage) struct Generations {
     current: AtomicU64,
     /// All earlier generations have ended, and the stores of their owners are visible.
     fenced: AtomicU64,
@@ -39,77 +39,79 @@ struct Generations {
     is_disabled: AtomicBool,
 }
 
-#[inline(always)]
-fn generations() -> &'static Generations {
-    sync::process_wide!(Generations {
-        current: AtomicU64::new(0),
-        fenced: AtomicU64::new(0),
-        pause_end: AtomicU32::new(0),
-        has_tried_to_register: AtomicBool::new(false),
-        is_registered: AtomicBool::new(false),
-        is_disabled: AtomicBool::new(false),
-    })
-}
-
-/// Registers the process for heavy fences when it creates its first tracker. Registering on demand would stall a message
-/// for milliseconds, and a seccomp filter that kills the process would do so under load instead of at startup.
-pub(in crate::usage) fn prepare() {
-    // ThreadSanitizer could not see the order that the fences establish. Loom's models appoint their owners directly.
-    if cfg!(loom) || tsan::is_active() || generations().is_disabled.load(SeqCst) {
-        return;
+impl Generations {
+    /// A plugin can have its own copy of the library, and so of this static. A counter therefore remembers the one that it
+    /// was created with, so that its owner and a thread that disowns it always use the same.
+    pub(in crate::usage) fn of_this_library() -> &'static Generations {
+        sync::process_wide!(Generations {
+            current: AtomicU64::new(0),
+            fenced: AtomicU64::new(0),
+            pause_end: AtomicU32::new(0),
+            has_tried_to_register: AtomicBool::new(false),
+            is_registered: AtomicBool::new(false),
+            is_disabled: AtomicBool::new(false),
+        })
     }
-    let has_tried = &generations().has_tried_to_register;
-    if !has_tried.load(Relaxed) && !has_tried.swap(true, Relaxed) {
-        generations().is_registered.store(sync::register_heavy_fence(), SeqCst);
-    }
-}
 
-#[inline(always)]
-pub(super) fn current() -> u64 {
-    generations().current.load(Relaxed)
-}
-
-/// Returns the current generation, if a thread may become an owner now.
-pub(super) fn open() -> Option<u64> {
-    let Generations { current, fenced, pause_end, is_registered, is_disabled, .. } = generations();
-    // Load `current` first. If `disable` runs meanwhile, this thread either sees the flag, or returns a generation that
-    // `disable` ends.
-    let generation = current.load(SeqCst);
-    let is_open = is_registered.load(SeqCst)
-        && !is_disabled.load(SeqCst)
-        && fenced.load(Acquire) == generation
-        && !is_paused(pause_end.load(Relaxed), sync::system_milliseconds());
-    is_open.then_some(generation)
-}
-
-/// Ends a generation, unless that has been done. Afterwards, each store of one of its owners is either visible to this
-/// thread, or its owner will find that the generation has ended.
-pub(super) fn end(generation: u64) {
-    if generations().fenced.load(Acquire) > generation {
-        return;
-    }
-    let start = sync::Instant::now();
-    generations().current.fetch_max(generation + 1, SeqCst);
-    if !sync::heavy_fence() {
-        // A seccomp filter that was installed after the registration has refused the call. The only way left is to wait
-        // until the owners' stores are visible. No CPU manual promises a time for that, but it takes microseconds in
-        // practice. Sleeping would need another system call that the filter may forbid.
-        generations().is_disabled.store(true, SeqCst);
-        let refused = sync::Instant::now();
-        while refused.elapsed() < WAIT_WITHOUT_FENCE {
-            std::hint::spin_loop();
+    /// Registers the process for heavy fences when it creates its first tracker. Registering on demand would stall a
+    /// message for milliseconds, and a seccomp filter that kills the process would do so under load instead of at startup.
+    pub(in crate::usage) fn prepare(&self) {
+        // ThreadSanitizer could not see the order that the fences establish. Loom's models appoint their owners directly.
+        if cfg!(loom) || tsan::is_active() || self.is_disabled.load(SeqCst) {
+            return;
+        }
+        if !self.has_tried_to_register.load(Relaxed) && !self.has_tried_to_register.swap(true, Relaxed) {
+            self.is_registered.store(sync::register_heavy_fence(), SeqCst);
         }
     }
-    extend_pause(&generations().pause_end, sync::system_milliseconds(), start.elapsed());
-    generations().fenced.fetch_max(generation + 1, Release);
-}
 
-/// Ends all ownership for good, so that later calls need no heavy fence.
-pub(in crate::usage) fn disable() {
-    generations().is_disabled.store(true, SeqCst);
-    if generations().is_registered.load(SeqCst) {
-        end(generations().current.load(SeqCst));
-        generations().is_registered.store(false, SeqCst);
+    #[inline(always)]
+    pub(super) fn current(&self) -> u64 {
+        self.current.load(Relaxed)
+    }
+
+    /// Returns the current generation, if a thread may become an owner now.
+    pub(super) fn open(&self) -> Option<u64> {
+        // Load `current` first. If `disable` runs meanwhile, this thread either sees the flag, or returns a generation
+        // that `disable` ends.
+        let generation = self.current.load(SeqCst);
+        let is_open = self.is_registered.load(SeqCst)
+            && !self.is_disabled.load(SeqCst)
+            && self.fenced.load(Acquire) == generation
+            && !is_paused(self.pause_end.load(Relaxed), sync::system_milliseconds());
+        is_open.then_some(generation)
+    }
+
+    /// Ends a generation, unless that has been done. Afterwards, each store of one of its owners is either visible to
+    /// this thread, or its owner will find that the generation has ended.
+    pub(super) fn end(&self, generation: u64) {
+        if self.fenced.load(Acquire) > generation {
+            return;
+        }
+        let start = sync::Instant::now();
+        self.current.fetch_max(generation + 1, SeqCst);
+        if !sync::heavy_fence() {
+            // A seccomp filter that was installed after the registration has refused the call. The only way left is to
+            // wait until the owners' stores are visible. No CPU manual promises a time for that, but it takes
+            // microseconds in practice. Sleeping would need another system call that the filter may forbid.
+            self.is_disabled.store(true, SeqCst);
+            let refused = sync::Instant::now();
+            while refused.elapsed() < WAIT_WITHOUT_FENCE {
+                std::hint::spin_loop();
+            }
+        }
+        extend_pause(&self.pause_end, sync::system_milliseconds(), start.elapsed());
+        self.fenced.fetch_max(generation + 1, Release);
+    }
+
+    /// Ends all ownership for good, so that calls that start afterwards need no heavy fence. It does not wait for the
+    /// fences of other threads, because a forked child could then wait for a thread that it does not have.
+    pub(in crate::usage) fn disable(&self) {
+        self.is_disabled.store(true, SeqCst);
+        if self.is_registered.load(SeqCst) {
+            self.end(self.current.load(SeqCst));
+            self.is_registered.store(false, SeqCst);
+        }
     }
 }
 
