@@ -150,16 +150,33 @@ void constant_hand_overs_wait_200_times_as_long_as_a_barrier_took() {
     while (barriers < (is_sample ? 2 : 3)) hand_over_a_new_tracker();
 }
 
-// A plugin can have a copy of the library of its own. If a barrier that it makes did not end the ownership that the first
-// copy has granted, the owner would go on counting, and its changes would be lost.
-void another_copy_of_the_library_ends_the_first_ones_ownership() {
+// Loads the library a second time, as a plugin with a copy of its own would.
+void* load_copy() {
     Dl_info library{};
     CHECK(dladdr(qc_status_string(QC_OK), &library) != 0);
-    const int file = memfd_create("copy", 0);
-    const std::string path = "/proc/self/fd/" + std::to_string(file);
+    const std::string path = "/proc/self/fd/" + std::to_string(memfd_create("copy", 0));
     CHECK(std::ofstream(path) << std::ifstream(library.dli_fname).rdbuf());
     void* const copy = dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
     CHECK(copy != nullptr);
+    return copy;
+}
+
+// A broker can keep a tracker while it replaces the only plugin that links the library.
+void a_tracker_outlives_the_plugin_that_has_created_it() {
+    void* const copy = load_copy();
+    const auto create = reinterpret_cast<qc_status (*)(const qc_usage_options*, qc_usage**)>(dlsym(copy, "qc_usage_create"));
+    qc_usage* tracker = nullptr;
+    CHECK_EQUAL(create(nullptr, &tracker), QC_OK);
+    CHECK_EQUAL(dlclose(copy), 0);
+    for (int change = 0; change < changes_to_own; ++change) CHECK_EQUAL(qc_usage_increase(tracker, 1), QC_OK);
+    CHECK_EQUAL(qc_usage_bytes(tracker), changes_to_own);
+    qc_usage_destroy(tracker);
+}
+
+// If the copy's barrier did not end the ownership that the first copy has granted, the owner would go on counting, and its
+// changes would be lost.
+void another_copy_of_the_library_ends_the_first_ones_ownership() {
+    void* const copy = load_copy();
     const auto increase = reinterpret_cast<qc_status (*)(qc_usage*, std::uint64_t)>(dlsym(copy, "qc_usage_increase"));
 
     Usage first(limit), second(limit);
@@ -298,6 +315,7 @@ int main() {
     run_in_child(the_bytes_of_an_owner_that_has_exited_are_not_lost);
     run_in_child(moving_many_queues_to_another_thread_makes_one_barrier);
     run_in_child(constant_hand_overs_wait_200_times_as_long_as_a_barrier_took);
+    run_in_child(a_tracker_outlives_the_plugin_that_has_created_it);
     run_in_child(another_copy_of_the_library_ends_the_first_ones_ownership);
     run_in_child(a_fork_leaves_both_copies_of_an_owned_tracker_exact);
     run_in_child(a_child_can_take_over_from_an_owner_that_exists_only_in_its_parent);
