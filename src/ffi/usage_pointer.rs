@@ -1,8 +1,8 @@
 //! What a `qc_usage *` refers to, and how a call checks it.
 //!
-//! Other objects of the C API are wrapped in an `Object`. A `qc_usage *` points directly at the tracker instead, because
-//! a wrapper would cost each message a cache miss in a broker with many queues. The tracker begins with a tag, as an
-//! `Object` does, so the same checks apply. A tracker has at most one such pointer, which owns one reference.
+//! Other objects of the C API are wrapped in an `Object`. A `qc_usage *` points directly at the tracker instead,
+//! because a wrapper would cost each message a cache miss in a broker with many queues. The tracker begins with a tag,
+//! as an `Object` does, so the same checks apply. A tracker has at most one such pointer, which owns one reference.
 
 use super::common::{fail, qc_status};
 use super::object::{call, check_tag};

@@ -17,9 +17,9 @@ use crate::error::Error;
 use crate::memory::Shared;
 use crate::usage::{Changed, Next, SlowPath, Usage};
 
-/// Starts the calling function at a cache line, which makes a message about 6 % faster, and keeps unrelated changes from
-/// moving that figure. Stable Rust has no attribute for this. However, each function has its own section, whose alignment
-/// the directive raises. Its last argument forbids more than one byte of padding in the function itself.
+/// Starts the calling function at a cache line, which makes a message about 6 % faster, and keeps unrelated changes
+/// from moving that figure. Stable Rust has no attribute for this. However, each function has its own section, whose
+/// alignment the directive raises. Its last argument forbids more than one byte of padding in the function itself.
 #[inline(always)]
 fn align_function() {
     #[cfg(all(target_os = "linux", target_arch = "x86_64", not(miri)))]

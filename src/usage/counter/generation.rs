@@ -1,9 +1,9 @@
 //! Ends the ownership of all counters with one heavy fence, and bounds the time that the process spends in such fences.
 //!
 //! A heavy fence takes 5 to 15 µs on two CPUs, and interrupts every CPU of the process. With one fence per counter,
-//! moving 10,000 queues to another thread would stall it for up to 150 ms. So, as in HotSpot's bulk revocation of biased
-//! locks, ownership (`owner.rs`) is granted for the current *generation* of the process, and one fence ends that generation
-//! for all counters. Their owners notice at their next change, and step down without a system call.
+//! moving 10,000 queues to another thread would stall it for up to 150 ms. So, as in HotSpot's bulk revocation of
+//! biased locks, ownership (`owner.rs`) is granted for the current *generation* of the process, and one fence ends that
+//! generation for all counters. Their owners notice at their next change, and step down without a system call.
 //!
 //! The next generation grants no ownership until a pause of `PAUSE_FACTOR` times the duration of the fence has passed.
 //! That bounds the cost for any pattern of hand-overs, and adapts to machines on which a fence is slower.
@@ -19,7 +19,7 @@
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Ordering::*, tsan};
 use std::time::Duration;
 
-/// Limits the fences to 0.5 % of a thread's time. In any one second, they take 5 ms plus the duration of the last one.
+/// Limits the fences to 0.5 % of a thread's time. In any one second, they take at most 5 ms plus the last fence.
 const PAUSE_FACTOR: u32 = 200;
 /// A fence can seem to take arbitrarily long, for example if a debugger stops the process.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
@@ -40,8 +40,8 @@ pub(in crate::usage) struct Generations {
 }
 
 impl Generations {
-    /// A plugin can have its own copy of the library, and so of this static. A counter therefore remembers the one that it
-    /// was created with, so that its owner and a thread that disowns it always use the same.
+    /// Returns the generations of this copy of the library. A plugin can have another copy, so a counter remembers the
+    /// generations that it was created with. Its owner and a thread that disowns it then always use the same ones.
     pub(in crate::usage) fn of_this_library() -> &'static Generations {
         sync::process_wide!(Generations {
             current: AtomicU64::new(0),
@@ -54,9 +54,11 @@ impl Generations {
     }
 
     /// Registers the process for heavy fences when it creates its first tracker. Registering on demand would stall a
-    /// message for milliseconds, and a seccomp filter that kills the process would do so under load instead of at startup.
+    /// message for milliseconds, and a seccomp filter that kills the process would do so under load instead of at
+    /// startup.
     pub(in crate::usage) fn prepare(&self) {
-        // ThreadSanitizer could not see the order that the fences establish. Loom's models appoint their owners directly.
+        // ThreadSanitizer could not see the order that the fences establish. Loom's models appoint their owners
+        // directly.
         if cfg!(loom) || tsan::is_active() || self.is_disabled.load(SeqCst) {
             return;
         }

@@ -12,8 +12,9 @@
 //! requests never move.
 //!
 //! # Invariants
-//! 1. Once the broker's asynchronous `admit` has been refused, no newer one with the same origin is charged before it,
-//!    unless it fails. Only the grants are ordered: the newer call can return before the older one's callback has run.
+//! 1. Once an asynchronous `admit` has returned without an outcome, none that starts later at the same tracker is
+//!    charged until the first has been charged or has failed. Only the charges are ordered: the newer call can return
+//!    before the older one's callback has run.
 //! 2. `Waiters::awaited_admit` names a request that is registered at that level, and holds up only newer requests. The
 //!    thread that unregisters it clears the field and runs the wake-ups.
 //! 3. `Usage::has_admits` is true while an `admit` is queued at that level, or one with `OWN_ADMIT` is registered
@@ -29,8 +30,9 @@ use std::num::NonZeroU64;
 use std::ptr;
 
 impl Request {
-    /// Sets `OWN_ADMIT` after the first refusal, before the request is queued. A request that nothing has refused must not
-    /// have the flag. It would send other threads' admits down the slow path, where they would do the same to the next.
+    /// Sets `OWN_ADMIT` after the first refusal, before the request is queued. A request that nothing has refused must
+    /// not have the flag, which sends other threads' admits down the slow path, where they would do the same to the
+    /// next.
     pub(super) fn keep_order_at_origin(&self) {
         if self.is_own_admit_at(&self.origin)
             && let Some(waiters) = self.origin.lock().waiters.get_mut()

@@ -51,8 +51,8 @@ pub(in crate::usage) const ADMIT: u8 = 1 << 4;
 pub(in crate::usage) const COALESCING: u8 = 1 << 5;
 /// The request is a low-watermark notification, which the broker has made with `notify_below`.
 pub(in crate::usage) const LOW_WATERMARK: u8 = 1 << 6;
-/// The request is an asynchronous `admit` that was made at this tracker, and may be queued at a parent instead
-/// (`admit_order.rs`).
+/// The request is an asynchronous `admit` that was made at this tracker and has been refused. It may be queued at a
+/// parent instead (`admit_order.rs`).
 pub(in crate::usage) const OWN_ADMIT: u8 = 1 << 7;
 
 impl Keys {

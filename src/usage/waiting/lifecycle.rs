@@ -395,8 +395,8 @@ impl Usage {
         let was_waking = waiters.waking.take_if(|waking| waking.get() == ticket).is_some();
         let was_awaited = waiters.awaited_admit.take_if(|awaited| awaited.get() == ticket).is_some();
         self.update_has_admits(waiters);
-        // Removing the request can unblock others. If it was queued or awaited, they may have been behind it in line. If
-        // it was in `Waiters::waking`, no other blocked thread could be woken here until now.
+        // Removing the request can unblock others. If it was queued or awaited, they may have been behind it in line.
+        // If it was in `Waiters::waking`, no other blocked thread could be woken here until now.
         let wakeups = if was_queued || was_awaited || was_waking {
             self.counter.require_wakeups()
         } else {
@@ -433,7 +433,8 @@ impl Access<'_> {
         } else {
             self.payer().charge(self.goal, Some(&self))
         };
-        // A future has no callback, so `end` unregisters it right after the grant, which also takes it out of the queue.
+        // A future has no callback, so `end` unregisters it right after the grant, which also takes it out of the
+        // queue.
         let mut still_queued_at = None;
         if let Some(level) = queued_at
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))

@@ -352,7 +352,7 @@ fn a_queued_admit_does_not_overtake_one_that_moves_to_the_child() {
     });
 }
 
-/// Otherwise, each admit would force the next onto the slow path, long after the tracker has stopped being full.
+/// If it did, each admit would force the next onto the slow path, long after the tracker has stopped being full.
 #[test]
 fn an_admit_that_is_granted_at_once_does_not_make_another_wait() {
     model(1, || {
