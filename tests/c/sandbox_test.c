@@ -21,6 +21,9 @@ static const int allowed_calls[] = {
     SYS_brk, SYS_mremap, SYS_mmap, SYS_mprotect, SYS_munmap, SYS_madvise, SYS_mlock2, SYS_munlock,
     // Locks and waits
     SYS_futex, SYS_sched_yield,
+#ifndef __GLIBC__
+    SYS_rt_sigprocmask,
+#endif
     // The time and the current CPU
     SYS_clock_gettime, SYS_getcpu,
     // Taking a count back from its owner
