@@ -90,7 +90,7 @@ impl Generations {
         if self.fenced.load(Acquire) > generation {
             return;
         }
-        let start = sync::Instant::now();
+        let start = sync::now();
         self.current.fetch_max(generation + 1, SeqCst);
         if !sync::heavy_fence() {
             // A seccomp filter that was installed after the registration has refused the call. The only way left is to
@@ -102,7 +102,7 @@ impl Generations {
                 std::hint::spin_loop();
             }
         }
-        extend_pause(&self.pause_end, sync::system_milliseconds(), start.elapsed());
+        extend_pause(&self.pause_end, sync::system_milliseconds(), sync::now() - start);
         self.fenced.fetch_max(generation + 1, Release);
     }
 
