@@ -144,6 +144,29 @@ fn a_future_that_leaves_makes_way_for_the_next_one() {
     });
 }
 
+/// While the second future joins the line, the other thread either grants or drops the first one.
+#[test]
+fn a_future_that_joins_a_line_does_not_miss_a_release() {
+    for goal in [Goal::Admit(2), Goal::Reserve(2)] {
+        for drops_first in [false, true] {
+            model(1, move || {
+                let usage = tracker(10, None);
+                usage.change(10);
+                let first = Pending::with_waker(&usage, goal, Waker::noop().clone()).unwrap();
+                let other = spawn(1, &usage, move |usage| {
+                    let _kept = (!drops_first).then_some(first);
+                    usage.change(-10);
+                });
+                let second = Pending::with_waker(&usage, goal, Waker::noop().clone()).unwrap();
+                other.join().unwrap();
+                assert!(second.is_granted());
+                drop(second);
+                usage.check(0);
+            });
+        }
+    }
+}
+
 /// If the grant comes before the request is published, the notifier does not unregister it. The request must leave the
 /// queue all the same, or the notifier would retry it until the submitting thread runs again.
 #[test]
