@@ -60,7 +60,7 @@ struct ReadResult {
 // The deferred reads that have ended. Any thread posts, and the group's thread takes. Neither allocates.
 //
 // The posting thread sets has_results_ and then wakes the group. The group's thread looks at has_results_ after it has armed its
-// signal. In any other order, it could sleep on a result. src/owning/mailbox.rs has the same steps, and their loom model.
+// signal. In any other order, it could sleep on a result. src/read_pool/mailbox.rs has the same steps, and their loom model.
 template <typename Body>
 class ReadMailbox {
   public:

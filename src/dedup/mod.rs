@@ -31,7 +31,7 @@
 //! ```
 
 // # Design
-// A publish moves through these states, in a slot of `table.rs`:
+// A publish moves through these states, in a slot of `open_publishes.rs`:
 //
 // ```text
 //   arrive --> Waiting --begin_write--> Writing --stored, reject--> Answered --next_answer--> (free)
@@ -50,10 +50,10 @@
 // 3. Only `arrive` allocates for a publish, so a lack of memory cannot lose an answer.
 
 mod lists;
+mod open_publishes;
 mod publish;
 mod receipts;
 mod recovery;
-mod table;
 
 pub use publish::{Answer, Outcome, Publish, Write};
 pub use receipts::receipt;
@@ -65,8 +65,8 @@ use crate::error::{Error, Result};
 use crate::history::{self, History, Key, NO_TIME, Presence, key_from_bytes};
 use crate::memory::Heap;
 use crate::sync::{self, Instant};
+use open_publishes::{State, Table};
 use std::time::Duration;
-use table::{State, Table};
 
 /// Stands for a message without an ID.
 pub(crate) const NO_KEY: Key = [0; 16];

@@ -8,7 +8,7 @@ use super::read_pool::{CThreads, Pool, qc_read_pool};
 use crate::error::Error;
 use crate::memory::{Heap, Shared};
 use crate::owning::read_pool::Reader;
-use crate::owning::read_pool::read::{Answer, Read, Reply};
+use crate::read_pool::read::{Answer, Read, Reply};
 use std::ffi::{c_int, c_void};
 use std::ptr::null_mut;
 use std::time::Duration;

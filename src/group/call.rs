@@ -5,9 +5,9 @@
 //! the index. Debug builds also check the invariants of `mod.rs` here.
 
 use super::Group;
-use super::caches::Rank;
+use super::eviction::order::Rank;
 use super::queue::{Queue, Report};
-use super::slots::QueueId;
+use super::queue_ids::QueueId;
 use super::timer::{Deadline, Reminder};
 use crate::cursor::{Cursor, Store};
 use crate::error::Result;
@@ -133,10 +133,10 @@ impl<S: Store> Group<S> {
             queue.should_lend_share(),
             "the parents know who lends a share"
         );
-        // The second invariant of `reclaim.rs`
+        // The second invariant of `reclaim/mod.rs`
         let is_swept = self.reclaim.will_sweep(slot);
         assert!(is_swept || queue.cursor.first_kept().is_none(), "a kept body is forgotten");
-        // The first invariant of `requeues.rs`
+        // The first invariant of `reclaim/allowance.rs`
         assert!(is_swept || !queue.is_counting_sweeps(), "a requeue never expires");
     }
 }

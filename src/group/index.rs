@@ -6,11 +6,11 @@
 //! An eviction that may take nothing more from a listed queue *unlists* it until its next update, because it would
 //! otherwise pick the same queue forever.
 
-use super::caches::{Caches, Rank};
+use super::eviction::order::{Caches, Rank};
 use super::lists::{Lists, Slot};
 use super::queue::{IndexEntry, Queue, Roles, Surplus};
+use super::quotas::Weight;
 use super::stats::{Counters, Stats};
-use super::weights::Weight;
 use crate::cursor::{Evicted, Store};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};

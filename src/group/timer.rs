@@ -4,7 +4,7 @@
 //! FIFO list per kind stays sorted, and a tick only checks the front of each.
 
 use super::lists::{Lists, Slot, grow_to};
-use super::rules::{IDLE_TICKS, POLLING_TICKS, TWO_TICKS};
+use super::policy::{IDLE_TICKS, POLLING_TICKS, TWO_TICKS};
 use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;

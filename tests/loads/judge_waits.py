@@ -35,7 +35,7 @@ def exceeds_memory_plan(run: Run) -> bool:
 
 
 # The faults of each suite, with the percentage of its loads that may have them. docs/at-the-limit.md and
-# src/cursor/policy/large_requests.rs have the reasons.
+# src/cursor/policy/window_shrinking.rs have the reasons.
 STANDARDS: dict[str, dict[Callable[[Run], bool], float]] = {
     "reservations": {waits_too_long: 0.4, gets_no_grant: 0, delays_small_producer: 0, batch_hangs: 0},
     "admissions": {waits_too_long: 0, delays_small_producer: 0, batch_hangs: 0},

@@ -32,7 +32,7 @@ RECLAIM_TESTS = {
     "reclaim.rs": "timeout 600 cargo test --locked --quiet --test group reclaim::",
 }
 READ_POOL_TESTS = {
-    "loom": "RUSTFLAGS='--cfg loom' timeout 600 cargo test --locked --quiet --target-dir target/loom --lib read_pool::raw",
+    "loom": "RUSTFLAGS='--cfg loom' timeout 600 cargo test --locked --quiet --target-dir target/loom --lib read_pool::raw_group",
     **{
         name: f"gcc -Iinclude tests/c/{name} target/debug/libqueuecore.so -pthread -o target/read-pool"
         " && LD_LIBRARY_PATH=target/debug timeout 60 target/read-pool"

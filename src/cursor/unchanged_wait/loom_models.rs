@@ -1,7 +1,7 @@
 //! Loom models in which a cursor continues or begins a wait while another thread completes one of its requests.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
-use crate::cursor::shrinking::Window;
+use crate::cursor::accounting::window_shrinking::Window;
 use crate::cursor::{Cursor, Fetch, Message, Options, Pull, Store, Wait};
 use crate::memory::{Heap, Shared};
 use crate::sync::Ordering::{Acquire, Release};

@@ -15,9 +15,10 @@
 #[cfg(all(test, loom))]
 mod loom_models;
 
-use super::policy::lending;
+use super::accounting::window_shrinking;
+use super::policy::borrowing;
 use super::policy::reading::{self, Start};
-use super::{Cursor, Store, Wait, shrinking};
+use super::{Cursor, Store, Wait};
 use crate::usage::Source;
 
 impl<S: Store> Cursor<S> {
@@ -48,8 +49,8 @@ impl<S: Store> Cursor<S> {
     fn would_repeat_requests(&self) -> bool {
         let Some(requests) = self.waiter.pending_requests() else { return false };
         let Some(parent) = self.account.strictest_parent() else { return false };
-        lending::keeps_goals(parent, &self.demand(), requests.pool.goal())
-            && shrinking::may_ask_for_turn(&self.account, parent)
+        borrowing::keeps_goals(parent, &self.demand(), requests.pool.goal())
+            && window_shrinking::may_ask_for_turn(&self.account, parent)
             && self.account.is_out_of_reach(Source::Free, requests.free.goal())
             && (self.usage().limit() == 0 || self.does_own_limit_allow_read())
     }

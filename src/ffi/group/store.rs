@@ -4,7 +4,7 @@ use crate::cursor::{FETCH_STARTED, Fetch, Message, Store};
 use crate::ffi::read_pool::{KeyedQuery, QC_FETCH_IN_POOL};
 use crate::ffi::store::{qc_message, qc_store};
 use crate::memory::Shared;
-use crate::owning::read_pool::raw::Slot;
+use crate::read_pool::raw_group::Slot;
 use std::ffi::{c_int, c_void};
 
 const IN_POOL_AS_COUNT: usize = QC_FETCH_IN_POOL as usize;

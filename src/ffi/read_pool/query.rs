@@ -4,7 +4,7 @@ use super::page::qc_page;
 use super::qc_read_callbacks;
 use crate::cursor::Fetch;
 use crate::error::Error;
-use crate::owning::read_pool::raw::Query;
+use crate::read_pool::raw_group::Query;
 use std::ffi::c_void;
 
 /// What a query is asked to read. The library fills it in.

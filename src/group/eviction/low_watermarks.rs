@@ -4,10 +4,10 @@
 //! Such a broker pauses its producers until the usage falls below a low watermark, which caches could prevent
 //! indefinitely. But evicting for a watermark that is out of reach would only cause rereads. So in `next_ready` and
 //! `tick`, each group publishes an *offer* at the parent, the bytes that it could evict, and evicts only if all offers
-//! together are enough (`rules::can_reach_low_watermark`).
+//! together are enough (`policy::can_reach_low_watermark`).
 //!
 //! Queues without consumers are evicted first. The largest caches of the others follow once the usage is at 70 % or has
-//! stopped falling (`rules::CatchUpPeriod`).
+//! stopped falling (`policy::CatchUpPeriod`).
 //!
 //! Every `WAIVER_TICKS`, a notification is *waived* if the usage would be below its watermark without caches, kept
 //! bodies and reads in progress: it completes, and nothing is evicted. That memory is freed anyway once producers need
@@ -23,8 +23,8 @@
 
 use crate::cursor::{Evicted, Store};
 use crate::group::Group;
+use crate::group::policy::{self, LOW_WATERMARK_QUOTA_TICKS, MAX_STEPS_PER_CALL};
 use crate::group::queue::Queue;
-use crate::group::rules::{self, LOW_WATERMARK_QUOTA_TICKS, MAX_STEPS_PER_CALL};
 use crate::usage::{EvictionOffer, LowWatermark};
 
 const MILLION: u128 = 1_000_000;
@@ -50,7 +50,7 @@ impl<S: Store> Group<S> {
     /// Call it once per tick. While a notification is pending, it starts a census every `WAIVER_TICKS`, and waives the
     /// notifications once that has visited all queues.
     pub(in crate::group) fn waive_low_watermarks(&mut self) {
-        if self.timer.now().is_multiple_of(rules::WAIVER_TICKS)
+        if self.timer.now().is_multiple_of(policy::WAIVER_TICKS)
             && self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
         {
             self.census.get_or_insert_default();
@@ -77,10 +77,10 @@ impl<S: Store> Group<S> {
     fn evict_step_for_low_watermark(&mut self, level: usize) -> Option<Evicted> {
         let (low_watermark, all) = self.update_offer(level)?;
         let limit = self.parents[level].limit();
-        if low_watermark.missing_bytes == 0 || !rules::can_reach_low_watermark(low_watermark, limit, all) {
+        if low_watermark.missing_bytes == 0 || !policy::can_reach_low_watermark(low_watermark, limit, all) {
             return None;
         }
-        let bytes = low_watermark.missing_bytes.min(rules::eviction_step(limit));
+        let bytes = low_watermark.missing_bytes.min(policy::eviction_step(limit));
         if let Some(evicted) = self.evict_without_consumers(bytes) {
             return Some(evicted);
         }

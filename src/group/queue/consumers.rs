@@ -11,7 +11,7 @@
 //! | `consumers_left` | | `Gone` | `BetweenPolls` | | |
 //! | `POLLING_TICKS` pass after a departure | | | | `Gone` | |
 
-use crate::group::rules;
+use crate::group::policy;
 
 #[derive(Clone, Copy)]
 pub enum Consumers {
@@ -28,7 +28,7 @@ use Consumers::*;
 pub struct Departure {
     pub tick: u64,
     /// The consumers asked for a message, and left during its read or before a pull collected it. They are then *owed*
-    /// that message: see `rules::owed_bytes`.
+    /// that message: see `policy::owed_bytes`.
     pub is_before_delivery: bool,
 }
 
@@ -56,7 +56,7 @@ impl Consumers {
 
     pub fn arrive(&mut self, now: u64) {
         *self = match *self {
-            BetweenPolls(departure) | Gone(departure) if rules::is_poll(departure.tick, now) => Polling,
+            BetweenPolls(departure) | Gone(departure) if policy::is_poll(departure.tick, now) => Polling,
             NoneYet | BetweenPolls(_) | Gone(_) => Attached,
             Attached | Polling => *self,
         };

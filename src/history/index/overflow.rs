@@ -6,7 +6,7 @@
 
 use super::bucket::{Bucket, Link};
 use crate::error::Result;
-use crate::history::pool::{Element, Pool};
+use crate::history::slab::{Element, Pool};
 
 /// Overflow buckets by number. A segment is large enough for its memory to go back to the system.
 pub(super) type Overflow = Pool<Bucket, 256>;

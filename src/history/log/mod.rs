@@ -133,7 +133,7 @@
 mod chunk;
 mod dense;
 mod expiry;
-mod order;
+mod iteration;
 mod spares;
 mod tree;
 

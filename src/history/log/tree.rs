@@ -21,7 +21,7 @@ use super::chunk::Chunk;
 use super::{NEVER, NONE, PLACE_BITS};
 use crate::error::Result;
 use crate::history::index::prefetch;
-use crate::history::pool::{Element, Pool};
+use crate::history::slab::{Element, Pool};
 use crate::memory::Heap;
 
 /// The limit on chunks in a log: a chunk number must fit into a 32-bit record number together with the place.

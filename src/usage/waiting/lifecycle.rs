@@ -462,7 +462,7 @@ impl Access<'_> {
         if !self.is_doomed(Doom::NewLimit) {
             if queued_at.is_none() {
                 // The call may have been refused just before it made this request, and groups could still evict for
-                // that refusal (`stored_queues/shortage.rs`). The request was never queued, so we do not know which
+                // that refusal (`paging/shortage.rs`). The request was never queued, so we do not know which
                 // level refused. Discard the refusal at all of them.
                 self.payer().levels().for_each(|level| level.forget_refused_goal(self.goal));
             }

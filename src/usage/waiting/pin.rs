@@ -17,7 +17,7 @@
 //! # Invariants
 //! 1. A thread pins a tracker only while that tracker cannot finish closing. That is the case while the thread holds:
 //!    - the lock of a parent at which one of the tracker's requests is registered,
-//!    - the lock of the root's list in `stored_queues/abandoned.rs`, on which it has found the tracker, or
+//!    - the lock of the root's list in `paging/abandoned_bytes.rs`, on which it has found the tracker, or
 //!    - a pin on one of the tracker's children.
 //! 2. While a thread holds a pin, it runs only callbacks of the pinned tracker, its descendants and their cursors.
 //!    Closing a tracker thus never waits for the callback of an unrelated one.

@@ -22,13 +22,13 @@ use super::keys::{
 };
 use super::request::{Asker, Request};
 use super::small_queues::ChildUsage;
-use super::stuck::GracePeriod;
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
 use crate::memory::{Empty, Heap, Shared};
 use crate::sync::{self, Ordering::Relaxed};
 use crate::usage::counter::Counter;
 use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
+use crate::usage::paging::window_shrinking::GracePeriod;
 use std::num::NonZeroU64;
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::Heap;
-use crate::cursor::backlog::Position;
+use crate::cursor::messages::backlog::Position;
 use crate::cursor::policy::reading::*;
-use crate::cursor::read_diagnosis::ReadBounds;
-use crate::cursor::reader::{Read, Reader};
+use crate::cursor::read_causes::diagnosis::ReadBounds;
+use crate::cursor::read_state::{Read, Reader};
 use crate::cursor::{Fetch, Message};
 
 /// A pull of 10 messages from a long backlog, with messages of 100 bytes.

@@ -1,0 +1,340 @@
+//! Reclaims the memory of consumers that have stopped. A broker can also release a body itself, with `release_body`.
+//!
+//! A stopped consumer holds two things that evictions cannot take: the bodies of its messages in flight, and the part
+//! of the cache that its last credit protects. The group reclaims both without knowing who the consumers are.
+//!
+//! **Bodies.** A sent body is needed only for a redelivery, so `sent` releases it if the queue is short of memory, and
+//! otherwise *keeps* it. The shortage may come after the consumer has hung, from any thread and at any tracker above
+//! the queue, so the group polls for it: a periodic *sweep* applies the same test to each queue with kept bodies.
+//! A sweep also releases them below the reclaim percentage, if a reservation still waits after the evictions.
+//! `allowance.rs` makes the one exception, in which `sent` leaves a release to the sweep.
+//!
+//! **Credit.** An idle queue loses its prefetch window if the broker could have pulled but has not. A queue that is
+//! still waiting for messages, a read or memory may have healthy consumers, so it keeps its window until `next_ready`
+//! has returned it and no pull has followed.
+//!
+//! # Invariants
+//! 1. Who frees a body never depends on whether it was released, or a mistake would show only under memory pressure.
+//!    Every call that ends a sent delivery either returns the body if there is one, leaves it with the group, or fails.
+//! 2. Every queue with a kept body is in the sweep's list. Debug builds check this in `call.rs`.
+//! 3. An idle queue has a prefetch window only while `next_ready` has yet to return it, or its reminder is running.
+//!    That cannot be checked, because another thread may be about to post the queue as ready.
+
+pub(super) mod allowance;
+
+use super::call::Evictions;
+use super::eviction::order::Rank;
+use super::lists::{Lists, Slot};
+use super::policy::MAX_STEPS_PER_CALL;
+use super::queue::{Queue, Report};
+use super::wake_up::Inbox;
+use super::{Group, QueueId};
+use crate::cursor::Store;
+use crate::error::{Error, Result};
+use crate::memory::Heap;
+use std::mem::take;
+
+/// The highest percentage that the guarantee of progress covers.
+const DEFAULT_PERCENT: u32 = 50;
+
+/// A sweep starts this often. It bounds how long kept bodies can hold up other consumers, whereas a shorter interval
+/// would visit every busy queue more often.
+const SWEEP_TICKS: u64 = 100;
+
+/// A call releases at most this many bodies for one job, so that the event loop does not pause. Ticks release the rest.
+pub(super) const MAX_RELEASES_PER_CALL: usize = 16 * MAX_STEPS_PER_CALL;
+
+pub struct Reclaim {
+    pub percent: u32,
+    /// The queues that may have kept bodies or a recent requeue. Only sweeps prune the list, so that
+    /// acknowledgements need not.
+    holders: Lists<1>,
+    /// How many queues the current sweep has yet to take from the front of that list.
+    unswept: usize,
+    /// The result of `is_parent_awaited` at the last tick.
+    is_parent_awaited: bool,
+    /// A waiting reservation has suspended the allowances until this tick, from which `is_parent_awaited` does so.
+    suspended_until: u64,
+    /// A queue may have postponed releases. If so, a sweep starts early when a parent is awaited.
+    has_postponed: bool,
+}
+
+impl Reclaim {
+    pub fn new(heap: &Heap) -> Reclaim {
+        Reclaim {
+            percent: DEFAULT_PERCENT,
+            holders: Lists::new(heap),
+            unswept: 0,
+            is_parent_awaited: false,
+            suspended_until: 0,
+            has_postponed: false,
+        }
+    }
+
+    pub fn grow(&mut self, slots: usize) -> Result<()> {
+        self.holders.grow(slots)
+    }
+
+    #[inline(always)]
+    pub fn add_to_sweep(&mut self, slot: Slot) {
+        self.holders.push(0, slot);
+    }
+
+    /// Unlists a queue that is about to keep its first body, so that it rejoins at the back. A sweep stops releasing when
+    /// the shortage ends, so it should begin with the queues that have kept bodies the longest, whose consumers are the
+    /// most likely to have hung. No queue moves during a sweep, which would otherwise miss it.
+    #[cold]
+    #[inline(never)]
+    fn give_up_place<S: Store>(&mut self, queue: &mut Queue<S>) {
+        if self.unswept == 0 {
+            queue.is_listed_without_bodies = false;
+            self.holders.remove(queue.id.slot());
+        }
+    }
+
+    #[inline(always)]
+    fn postpones_release<S: Store>(&self, queue: &Queue<S>, now: u64) -> bool {
+        queue.has_recent_requeue()
+            && !self.is_parent_awaited
+            && now >= self.suspended_until
+            && queue.can_postpone_release(self.percent, now)
+    }
+
+    pub fn will_sweep(&self, slot: Slot) -> bool {
+        self.holders.contains(slot)
+    }
+}
+
+/// Reclaiming memory from slow and hung consumers.
+impl<S: Store> Group<S> {
+    /// Sets the usage from which the group reclaims the memory of slow and hung consumers. The default is 50 %, the
+    /// highest value that the guarantee of progress covers; 0 means at any usage. You can change it at any time.
+    ///
+    /// The group may release all of a queue's bodies that you have reported with [`sent`](Group::sent) whenever the
+    /// queue's tracker, or any above it, is at `percent` of its limit or more, or the queue waits for memory. It also
+    /// releases them for a waiting reservation that evictions have not satisfied. In a queue that has recently
+    /// requeued, it may postpone a release to a later call, even if the shortage ends in the meantime.
+    ///
+    /// It runs no callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if `percent` is above 100. The group is then unchanged.
+    pub fn set_reclaim_percent(&mut self, percent: u32) -> Result<()> {
+        self.set_signed_reclaim_percent(percent.into())
+    }
+
+    /// C can also pass a negative percentage, which the error should quote as it was given.
+    pub(crate) fn set_signed_reclaim_percent(&mut self, percent: i64) -> Result<()> {
+        self.call(Evictions::Forbidden, |group| {
+            let Ok(percent @ ..=100) = u32::try_from(percent) else {
+                let expected = "from 0 to 100";
+                return Err(Error::Invalid { argument: "percent", value: percent.into(), expected });
+            };
+            Ok(group.reclaim.percent = percent)
+        })
+    }
+
+    /// Reports that the socket write of a message in flight has completed, and hands its body to the group.
+    ///
+    /// The group may [release](Group::release_body) the body [when memory is short](Group::set_reclaim_percent), in
+    /// this call or in any later one that may discard the queue's bodies. The message stays in flight, and must stay in
+    /// the store until it is acknowledged, because a redelivery may have to read it again. A second call is harmless.
+    ///
+    /// Do not use the body afterwards, and free it only if [`ack`](Group::ack) returns it. That call returns a `user`
+    /// of 0 for a released body, so give no body that value. Removing the message or its queue, or dropping the group,
+    /// passes the body to [`Store::discard`]. After a requeue, the next delivery starts out as unsent.
+    ///
+    /// If the message has been redelivered in the meantime, this hands over the body of the new delivery. So give each
+    /// socket write its own reference to the body, as well as each row that you fetch.
+    ///
+    /// It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if the message is not in flight or the queue is not in this group, which is normal when a
+    /// socket write completes late. The group is then unchanged.
+    #[inline]
+    pub fn sent(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.call(Evictions::Forbidden, |group| {
+            let reclaim = &mut group.reclaim;
+            let not_in_flight = |_| Error::NotFound { argument: "sequence", value: sequence };
+            let queue = group.queues.get_mut(queue).map_err(not_in_flight)?;
+            queue.may_lack_bodies = true;
+            let now = group.timer.now();
+            let is_short = queue.is_short_of_memory(reclaim.percent, now);
+            if is_short && !reclaim.postpones_release(queue, now) {
+                queue.cursor.release_body(sequence)?;
+                if queue.note_release() {
+                    group.index.update(queue);
+                }
+            } else {
+                queue.cursor.mark_sent(sequence)?;
+                if queue.is_listed_without_bodies {
+                    reclaim.give_up_place(queue);
+                }
+                reclaim.add_to_sweep(queue.id.slot());
+                if is_short {
+                    queue.last_postponed = queue.last_postponed.max(sequence);
+                    reclaim.has_postponed = true;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Frees the body of a message in flight, so that a slow or hung consumer holds almost no memory.
+    ///
+    /// The body goes to [`Store::discard`] during the call, as [the owning group](crate::owning::Group::release_body)
+    /// describes. A late call can release the body of a redelivery, and a reread discards second copies of other
+    /// messages. So give each socket write and each fetched row its own reference, and free a body by its `user`, not by
+    /// its sequence number.
+    ///
+    /// It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the threading rules.
+    ///
+    /// # Errors
+    /// [`Error::NotFound`] if the message is not in flight, which is normal when a socket write completes late. Unlike
+    /// most methods, this one also returns `NotFound` if the queue is not in this group.
+    #[inline]
+    pub fn release_body(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.call(Evictions::Forbidden, |group| {
+            let not_in_flight = |_| Error::NotFound { argument: "sequence", value: sequence };
+            let queue = group.queues.get_mut(queue).map_err(not_in_flight)?;
+            queue.cursor.release_body(sequence)?;
+            queue.may_lack_bodies = true;
+            if queue.note_release() {
+                group.index.update(queue);
+            }
+            Ok(())
+        })
+    }
+
+    /// The rank by which other threads decide whether a shortage should wake the group. Postponed bodies are released
+    /// for a waiting reservation, so they count as a cache without consumers.
+    #[inline(always)]
+    pub(super) fn rank_for_wake_up(&self) -> Rank {
+        if self.reclaim.has_postponed {
+            Rank::without_consumers(1)
+        } else {
+            self.index.caches().highest_rank()
+        }
+    }
+
+    /// Makes the postponed releases at once if a reservation waits, because its timeout may end before the early sweep.
+    ///
+    /// A sweep would not do here: it also takes all other kept bodies, so every brief peak would cost reads. And
+    /// caches are evicted first, or they would keep the room that the bodies need again after the suspension.
+    ///
+    /// The reservation still has to wait for ticks in two cases:
+    /// - This function releases at most 16,384 bodies, from the last 1,024 queues that have begun to keep bodies or to
+    ///   requeue, and leaves the rest to the sweep.
+    /// - A queue that requeues messages with their bodies can have a larger cache, whose eviction can take two ticks.
+    #[inline(never)]
+    pub(super) fn release_postponed_for_reservations(&mut self) {
+        let now = self.timer.now();
+        if now < self.reclaim.suspended_until {
+            return;
+        }
+        if self.reclaim.has_postponed && self.has_cache_beyond_quota() {
+            self.evict_for_reservations();
+        }
+        let reclaim = &mut self.reclaim;
+        if self.parents.iter().all(|parent| parent.usage().shortage_of_oldest().is_none()) {
+            return;
+        }
+        reclaim.suspended_until = now + 2;
+        if !reclaim.has_postponed {
+            return;
+        }
+        // The queues at the front of the list have kept bodies the longest, and tend to be hung instead of requeuing.
+        let mut releases_left = MAX_RELEASES_PER_CALL;
+        for slot in reclaim.holders.newest_first(0).take(MAX_STEPS_PER_CALL) {
+            if let Some(queue) = self.queues.at(slot).filter(|queue| queue.last_postponed > 0) {
+                releases_left -= queue.release_kept(queue.last_postponed, releases_left);
+                self.index.update(queue);
+            }
+        }
+    }
+
+    /// Starts or continues a sweep. It must precede a tick's evictions, which the freed memory may make unnecessary.
+    pub(super) fn sweep_kept_bodies(&mut self) {
+        let is_parent_awaited = self.is_parent_awaited();
+        // Kept bodies come last, because the caches are cheaper to read again.
+        let is_starving = self.parents.iter().any(|parent| parent.is_starving);
+        let reclaim = &mut self.reclaim;
+        reclaim.is_parent_awaited = is_parent_awaited;
+        let now = self.timer.now();
+        if is_parent_awaited && take(&mut reclaim.has_postponed)
+            || is_starving && reclaim.unswept == 0
+            || now.is_multiple_of(SWEEP_TICKS)
+        {
+            reclaim.unswept = reclaim.holders.listed();
+        }
+        let mut releases_left = MAX_RELEASES_PER_CALL;
+        for _ in 0..reclaim.unswept.min(MAX_STEPS_PER_CALL) {
+            let Some(slot) = reclaim.holders.first(0) else { return };
+            let mut stays_listed = false;
+            // The queue may have been removed since it was listed.
+            if let Some(queue) = self.queues.at(slot) {
+                let releases_all = is_starving
+                    || queue.is_short_of_memory(reclaim.percent, now)
+                    || queue.has_waiting_request();
+                if releases_all || queue.are_postponed_releases_due(reclaim.is_parent_awaited) {
+                    let last = if releases_all { u64::MAX } else { queue.last_postponed };
+                    releases_left -= queue.release_kept(last, releases_left);
+                    self.index.update(queue);
+                    if releases_left == 0 {
+                        return;
+                    }
+                    queue.last_postponed = 0;
+                }
+                reclaim.has_postponed |= queue.last_postponed > 0;
+                queue.count_sweep();
+                let has_kept = queue.cursor.first_kept().is_some();
+                queue.is_listed_without_bodies = !has_kept && queue.is_counting_sweeps();
+                stays_listed = has_kept || queue.is_listed_without_bodies;
+            }
+            reclaim.unswept -= 1;
+            reclaim.holders.remove(slot);
+            if stays_listed {
+                reclaim.add_to_sweep(slot);
+            }
+        }
+    }
+}
+
+impl<S: Store> Queue<S> {
+    /// A queue can wait below the percentage, for example at a low high-water mark or for a large message.
+    #[inline(always)]
+    fn is_short_of_memory(&self, percent: u32, now: u64) -> bool {
+        self.cursor.usage().is_under_pressure(percent) || self.waits_for_memory(now)
+    }
+
+    /// Whether a reservation waits at the queue's own limit.
+    fn has_waiting_request(&self) -> bool {
+        self.cursor.usage().limit() > 0 && self.cursor.usage().shortage_of_oldest().is_some()
+    }
+
+    /// Releases at most `max` kept bodies up to the sequence `last`, oldest first, and returns their number.
+    pub(super) fn release_kept(&mut self, last: u64, max: usize) -> usize {
+        let mut count = 0;
+        while count < max
+            && let Some(sequence) = self.cursor.first_kept()
+            && sequence <= last
+            && self.cursor.release_body(sequence).is_ok()
+        {
+            self.note_release();
+            count += 1;
+        }
+        count
+    }
+
+    /// Resets the prefetch window of an idle queue, unless the broker is still waiting for the queue to become ready.
+    pub(super) fn expire_unused_credit(&mut self, inbox: &Inbox) {
+        // Another thread ends a wait just before it posts the queue. If this check falls in between, the window is only
+        // missing until the pull that follows.
+        let will_be_ready =
+            self.report != Report::NotDue || self.cursor.awaits_wake_up() || inbox.has_ready(self.id.slot());
+        if self.is_idle && self.consumers.are_present() && !will_be_ready {
+            self.forget_window();
+        }
+    }
+}

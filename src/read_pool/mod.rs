@@ -1,0 +1,22 @@
+//! The read pool that Rust, C and C++ share. `owning/read_pool.rs` is its Rust API, and `ffi/read_pool` its C API.
+//!
+//! | File | Purpose |
+//! |---|---|
+//! | `schedule.rs` | Decides which read runs next, and how long a failing queue backs off |
+//! | `workers.rs` | Runs the queries, and enforces their timeout |
+//! | `threads.rs` | Starts and joins the threads |
+//! | `read.rs` | Separates a query from the reply that its group waits for |
+//! | `mailbox.rs` | Carries finished reads to the group's thread, also those that a broker completes without a pool |
+//! | `raw_group/` | Connects the pool to the groups of the C API |
+
+#[cfg(all(test, loom))]
+mod loom_models;
+pub(crate) mod mailbox;
+#[cfg(all(feature = "capi", any(test, not(loom))))]
+pub(crate) mod raw_group;
+pub(crate) mod read;
+pub(crate) mod schedule;
+#[cfg(all(test, not(loom)))]
+mod tests;
+pub(crate) mod threads;
+pub(crate) mod workers;

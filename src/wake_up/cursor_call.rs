@@ -1,0 +1,76 @@
+//! Records which calls of C cursors are in progress on this thread, so that wake-up callbacks can wait for them.
+//!
+//! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
+//! causes, and runs them when the cursor is free again (`wake_up/mod.rs`). Such a call can also run the broker's
+//! allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is
+//! therefore *interrupted* around the broker's code. Meanwhile, other calls on this thread postpone the wake-up of
+//! the interrupted call's own cursor. The wake-ups that it has already collected may also wait until it ends.
+//!
+//! # Invariant
+//! No call is `RUNNING` while the broker's code runs. So no fiber finds another one's call there, and `interrupt` can
+//! restore its own, in whatever order the fibers resume.
+
+use crate::sync::{AddressSet, thread_local};
+use std::cell::Cell;
+use std::ptr::NonNull;
+
+/// The head of a list of notifiers. Only `wake_up/mod.rs` knows their type, because the allocator depends on this file.
+pub(crate) type Due = Option<NonNull<()>>;
+
+#[derive(Clone, Copy)]
+struct Call {
+    /// The address of the cursor's notifier.
+    notifier: usize,
+    due: Due,
+}
+
+thread_local! {
+    static RUNNING: Cell<Option<Call>> = Cell::default();
+}
+
+thread_local! {
+    /// The notifiers of the interrupted calls.
+    static INTERRUPTED: AddressSet = AddressSet::default();
+}
+
+#[cfg(all(feature = "capi", not(loom)))]
+#[inline]
+pub(crate) fn begin(notifier: usize) {
+    let outer = RUNNING.with(|running| running.replace(Some(Call { notifier, due: None })));
+    debug_assert!(outer.is_none(), "the broker's code has run outside `interrupt`");
+}
+
+/// Ends the running call, and returns the wake-ups that it has collected.
+#[cfg(all(feature = "capi", not(loom)))]
+#[inline]
+pub(crate) fn end() -> Due {
+    RUNNING.with(Cell::take)?.due
+}
+
+pub(crate) fn is_running() -> bool {
+    RUNNING.with(Cell::get).is_some()
+}
+
+/// Replaces the head of the running call's list, and returns the old one.
+pub(crate) fn replace_due(due: Due) -> Due {
+    RUNNING.with(|running| running.replace(running.get().map(|call| Call { due, ..call })))?.due
+}
+
+pub(crate) fn is_interrupted(notifier: usize) -> bool {
+    INTERRUPTED.with(|interrupted| interrupted.count(notifier)) > 0
+}
+
+pub(crate) fn has_interrupted() -> bool {
+    !INTERRUPTED.with(AddressSet::is_empty)
+}
+
+/// Runs a C function of the broker, which cannot unwind.
+#[inline]
+pub(crate) fn interrupt<T>(function: impl FnOnce() -> T) -> T {
+    let Some(call) = RUNNING.with(Cell::take) else { return function() };
+    INTERRUPTED.with(|interrupted| interrupted.insert(call.notifier));
+    let result = function();
+    INTERRUPTED.with(|interrupted| interrupted.remove(call.notifier));
+    RUNNING.with(|running| running.set(Some(call)));
+    result
+}

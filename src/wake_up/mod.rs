@@ -1,0 +1,459 @@
+//! The host's callback and futures after a pull that returned nothing.
+//!
+//! Any thread that frees memory may call it. Only one thread runs it at a time. If another thread has to call it
+//! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
+//!
+//! A thread that has a [`DeferReady`] puts the notifier on a list of its own instead. A notifier is on one list at most,
+//! and the call stays due until some thread makes it. The call of a waiting C cursor has such a list too, and while
+//! that call is interrupted, its own notifier goes on the thread's list. `wake_up/cursor_call.rs` explains why.
+
+pub(crate) mod cursor_call;
+
+use crate::error::{Error, Result};
+use crate::memory::{Heap, Shared};
+use crate::sync::Ordering::*;
+use crate::sync::{
+    AtomicBool, Condvar, Mutex, MutexGuard, ThreadNumber, lock, next_number, thread_local, thread_number,
+    wait,
+};
+use crate::usage::call_host;
+use allocator_api2::boxed::Box;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::mem::{ManuallyDrop, replace, swap, take};
+use std::pin::Pin;
+use std::ptr::NonNull;
+use std::task::{Context, Poll, Waker};
+
+pub(crate) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
+
+#[derive(Default)]
+pub(crate) struct Notifier {
+    /// The last pull returned nothing, and the callback was not called since.
+    is_waiting: AtomicBool,
+    calls: Mutex<Calls>,
+    returned: Condvar,
+}
+
+#[derive(Default)]
+struct Calls {
+    callback: Option<Callback>,
+    futures: Wakers,
+    must_call: bool,
+    /// The thread that runs the callback.
+    running: Option<ThreadNumber>,
+    /// Whether it is on the list of some thread, and the next one there.
+    is_deferred: bool,
+    next: Option<Shared<Notifier>>,
+}
+
+impl Calls {
+    fn has_listener(&self) -> bool {
+        self.callback.is_some() || !self.futures.is_empty()
+    }
+}
+
+/// A future is pending while it has its waker here, under its number. Wakers are code of the host, so none is
+/// cloned, woken or dropped under the lock.
+type Wakers = BTreeMap<u64, Waker>;
+
+/// `None` if there are none. That is the usual case, and cheaper to drop than an empty map.
+#[inline]
+fn take_wakers(wakers: &mut Wakers) -> Option<Wakers> {
+    (!wakers.is_empty()).then(|| take(wakers))
+}
+
+#[inline]
+fn wake_all(wakers: Option<Wakers>) {
+    if let Some(wakers) = wakers {
+        wakers.into_values().for_each(|waker| call_host(|| waker.wake()));
+    }
+}
+
+/// The future of `ready`.
+struct Ready {
+    notifier: Shared<Notifier>,
+    number: u64,
+}
+
+impl Future for Ready {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let mut waker = context.waker().clone();
+        let mut calls = lock(&self.notifier.calls);
+        let Some(registered) = calls.futures.get_mut(&self.number) else { return Poll::Ready(()) };
+        swap(registered, &mut waker);
+        Poll::Pending
+    }
+}
+
+impl Drop for Ready {
+    fn drop(&mut self) {
+        let mut calls = lock(&self.notifier.calls);
+        let _dropped_after_the_lock = calls.futures.remove(&self.number);
+        if calls.futures.is_empty() {
+            // An emptied map keeps its last node.
+            calls.futures = Wakers::new();
+        }
+        drop(calls);
+    }
+}
+
+/// The state of a thread. It has no destructor, so it can be used while the thread ends.
+#[derive(Default)]
+struct Deferred {
+    guards: Cell<usize>,
+    first: Cell<ManuallyDrop<Option<Shared<Notifier>>>>,
+}
+
+thread_local! {
+    static DEFERRED: Deferred = Deferred::default();
+}
+
+/// While it exists, this thread calls the `on_ready` of no cursor. The calls are made when the thread's last guard is
+/// dropped. Create it before you take a lock that `on_ready` takes too, and do not sleep or switch to another fiber
+/// while you have it.
+///
+/// ```
+/// # let queues = std::sync::Mutex::new(());
+/// let _later = queuecore::cursor::DeferReady::begin();
+/// let queues = queues.lock(); // is released first
+/// ```
+#[must_use = "the calls are deferred only while it exists"]
+#[derive(Debug)]
+pub struct DeferReady(PhantomData<*const ()>);
+
+impl DeferReady {
+    /// Begins to defer the calls.
+    pub fn begin() -> DeferReady {
+        DEFERRED.with(|deferred| deferred.guards.update(|guards| guards + 1));
+        DeferReady(PhantomData)
+    }
+
+    /// Ends one guard of this thread. Returns false if it has none.
+    pub(crate) fn end() -> bool {
+        let guards =
+            DEFERRED.with(|deferred| deferred.guards.replace(deferred.guards.get().saturating_sub(1)));
+        if guards == 1 {
+            call_deferred();
+        }
+        guards > 0
+    }
+}
+
+impl Drop for DeferReady {
+    fn drop(&mut self) {
+        DeferReady::end();
+    }
+}
+
+/// While it exists, a call of a waiting C cursor is in progress. Dropping it runs the callbacks that became due.
+#[cfg(all(feature = "capi", not(loom)))]
+pub(crate) struct CursorCall(());
+
+#[cfg(all(feature = "capi", not(loom)))]
+impl CursorCall {
+    #[inline(never)]
+    pub(super) fn begin(notifier: &Notifier) -> CursorCall {
+        cursor_call::begin(notifier.address());
+        CursorCall(())
+    }
+}
+
+#[cfg(all(feature = "capi", not(loom)))]
+impl Drop for CursorCall {
+    #[inline(never)] // Inlining would also slow down the calls of cursors that are not waiting.
+    fn drop(&mut self) {
+        let due = from_due(cursor_call::end());
+        // The cursor's own notifier is on the thread's list if it became due while this call was interrupted. Run it
+        // first. Otherwise, another callback could call this cursor, and a `DeferReady` in there would run it.
+        if !is_deferring() {
+            call_deferred();
+        }
+        call_all(due);
+    }
+}
+
+/// Runs the callbacks on this thread's list, except those of cursors whose calls are interrupted.
+#[inline]
+fn call_deferred() {
+    let mut list = replace_deferred(None);
+    if list.is_some() && cursor_call::has_interrupted() {
+        list = put_back_interrupted(list);
+    }
+    call_all(list);
+}
+
+/// Moves the notifiers of interrupted calls back to the thread's list, and returns the others in their original order.
+///
+/// This must happen before any callback runs. A callback may yield, and an interrupted call that ends meanwhile has to
+/// find its notifier on the thread's list.
+#[cold]
+fn put_back_interrupted(mut next: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
+    let (mut first, mut last) = (None, None);
+    while let Some(notifier) = next {
+        next = lock(&notifier.calls).next.take();
+        if cursor_call::is_interrupted(notifier.address()) {
+            lock(&notifier.calls).next = replace_deferred(Some(notifier.clone()));
+        } else if let Some(previous) = last.replace(notifier.clone()) {
+            lock(&previous.calls).next = Some(notifier);
+        } else {
+            first = Some(notifier);
+        }
+    }
+    first
+}
+
+/// Replaces the head of this thread's list, and returns the old one.
+#[inline]
+fn replace_deferred(first: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
+    ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(ManuallyDrop::new(first))))
+}
+
+#[inline]
+fn is_deferring() -> bool {
+    DEFERRED.with(|deferred| deferred.guards.get()) > 0
+}
+
+/// Takes over a list that `cursor_call` has handed out.
+#[inline]
+fn from_due(due: cursor_call::Due) -> Option<Shared<Notifier>> {
+    // SAFETY: only `call_or_defer` stores such a pointer, which it gets from `into_raw`. `cursor_call` returns each one
+    // once, when it is replaced or the call ends.
+    due.map(|first| unsafe { Shared::from_raw(first.cast::<Notifier>().as_ptr()) })
+}
+
+#[inline]
+fn call_all(mut next: Option<Shared<Notifier>>) {
+    while let Some(notifier) = next {
+        let mut calls = lock(&notifier.calls);
+        calls.is_deferred = false;
+        next = calls.next.take();
+        notifier.call_or_defer(calls);
+    }
+}
+
+impl Shared<Notifier> {
+    pub(crate) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
+        let number = next_number();
+        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the future.
+        let mut calls = lock(&self.calls);
+        if self.is_waiting() {
+            calls.futures.insert(number, Waker::noop().clone());
+        }
+        Ready { notifier: self.clone(), number }
+    }
+
+    /// Calls the callback if a pull is waiting.
+    pub(crate) fn notify(&self) {
+        let mut calls = lock(&self.calls);
+        if !calls.has_listener() {
+            // Nobody listens, so the wait goes on for a later callback or future.
+            return;
+        }
+        if !self.is_waiting.swap(false, AcqRel) {
+            return;
+        }
+        calls.must_call = true;
+        self.call_or_defer(calls);
+    }
+
+    fn call_or_defer<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
+        let is_for_thread = is_deferring() || cursor_call::is_interrupted(self.address());
+        if !is_for_thread && !cursor_call::is_running() {
+            return self.call(calls);
+        }
+        if replace(&mut calls.is_deferred, true) {
+            return;
+        }
+        calls.next = if is_for_thread {
+            replace_deferred(Some(self.clone()))
+        } else {
+            from_due(cursor_call::replace_due(NonNull::new(self.clone().into_raw().cast_mut().cast())))
+        };
+    }
+}
+
+impl Notifier {
+    fn address(&self) -> usize {
+        std::ptr::from_ref(self).addr()
+    }
+
+    #[inline]
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting.load(Relaxed)
+    }
+
+    pub fn has_listener(&self) -> bool {
+        lock(&self.calls).has_listener()
+    }
+
+    pub fn has_futures(&self) -> bool {
+        !lock(&self.calls).futures.is_empty()
+    }
+
+    pub fn set_waiting(&self, is_waiting: bool) {
+        self.is_waiting.swap(is_waiting, AcqRel);
+    }
+
+    /// Another pull has ended the wait: futures complete, but the callback is not called.
+    pub fn complete_futures(&self) {
+        let futures = take_wakers(&mut lock(&self.calls).futures);
+        wake_all(futures);
+    }
+
+    /// Makes the calls that are due.
+    fn call<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
+        if calls.running.is_some() {
+            return;
+        }
+        calls.running = Some(thread_number());
+        while take(&mut calls.must_call) {
+            let (callback, futures) = (calls.callback.clone(), take_wakers(&mut calls.futures));
+            drop(calls);
+            wake_all(futures);
+            callback.inspect(|callback| call_host(&***callback));
+            calls = lock(&self.calls);
+        }
+        calls.running = None;
+        self.returned.notify_all();
+    }
+
+    /// Replaces the callback. Waits until a running call has returned, except from inside it.
+    pub fn set_callback(&self, callback: Option<Callback>) {
+        let mut calls = lock(&self.calls);
+        let old = replace(&mut calls.callback, callback);
+        if calls.callback.is_none() && take(&mut calls.must_call) {
+            // The next callback gets the call.
+            self.set_waiting(true);
+        }
+        while calls.running.is_some_and(|thread| thread != thread_number()) {
+            calls = wait(&self.returned, calls, None);
+        }
+        drop(calls);
+        drop(old);
+    }
+}
+
+/// Moves a closure into memory from a heap.
+pub(crate) fn callback(closure: impl Fn() + Send + Sync + 'static, heap: &Heap) -> Result<Callback> {
+    let closure = Box::try_new_in(closure, heap.clone()).map_err(|_| Error::NoMemory)?;
+    Shared::new(allocator_api2::unsize_box!(closure), heap)
+}
+
+#[cfg(all(test, loom))]
+#[allow(clippy::expect_used, reason = "these are tests")]
+mod loom_models {
+    use super::*;
+    use loom::sync::Arc;
+    use loom::sync::atomic::{AtomicBool, AtomicUsize};
+    use loom::thread;
+
+    #[derive(Default)]
+    struct Host {
+        is_running: AtomicBool,
+        /// The number of the current wait, and of the last one that a call has seen.
+        wait: AtomicUsize,
+        called: AtomicUsize,
+        is_removed: AtomicBool,
+    }
+
+    fn waiting() -> (Shared<Notifier>, Arc<Host>) {
+        let (notifier, host) =
+            (Shared::new(Notifier::default(), &Heap::default()).expect("memory"), Arc::new(Host::default()));
+        let seen = host.clone();
+        let on_ready = move || {
+            assert!(!seen.is_running.swap(true, SeqCst), "two calls at once");
+            assert!(!seen.is_removed.load(SeqCst), "a call after the end");
+            seen.called.store(seen.wait.load(SeqCst), SeqCst);
+            seen.is_running.store(false, SeqCst);
+        };
+        notifier.set_callback(Some(callback(on_ready, &Heap::default()).expect("memory")));
+        notifier.set_waiting(true);
+        (notifier, host)
+    }
+
+    #[test]
+    fn each_wait_is_followed_by_a_call() {
+        loom::model(|| {
+            let (notifier, host) = waiting();
+            let other = notifier.clone();
+            let thread = thread::spawn(move || other.notify());
+            // The next pull returns nothing, too, and then there is a reason to go on.
+            host.wait.store(1, SeqCst);
+            notifier.set_waiting(true);
+            notifier.notify();
+            thread.join().expect("no panic");
+            assert_eq!(host.called.load(SeqCst), 1);
+        });
+    }
+
+    impl std::task::Wake for Host {
+        fn wake(self: std::sync::Arc<Self>) {
+            self.called.store(1, SeqCst);
+        }
+    }
+
+    #[test]
+    fn a_future_sees_the_end_of_the_wait_or_is_woken() {
+        loom::model(|| {
+            let (notifier, task) = (waiting().0, std::sync::Arc::new(Host::default()));
+            let (future, waker) = (std::pin::pin!(notifier.future()), std::task::Waker::from(task.clone()));
+            let thread = thread::spawn(move || notifier.notify());
+            let poll = future.poll(&mut std::task::Context::from_waker(&waker));
+            thread.join().expect("no panic");
+            assert!(poll.is_ready() || task.called.load(SeqCst) == 1);
+        });
+    }
+
+    #[test]
+    fn a_future_that_is_dropped_leaves_no_waker_and_takes_no_wake_up() {
+        loom::model(|| {
+            let notifier = waiting().0;
+            notifier.set_callback(None);
+            let [(leaving, gone), (_staying, task)] = [(); 2].map(|()| {
+                let (mut future, task) =
+                    (std::boxed::Box::pin(notifier.future()), std::sync::Arc::new(Host::default()));
+                assert!(future.as_mut().poll(&mut Context::from_waker(&task.clone().into())).is_pending());
+                (future, task)
+            });
+            let thread = thread::spawn(move || drop(leaving));
+            notifier.notify();
+            thread.join().expect("no panic");
+            assert_eq!(std::sync::Arc::strong_count(&gone), 1);
+            assert_eq!(task.called.load(SeqCst), 1);
+        });
+    }
+
+    #[test]
+    fn a_call_that_two_threads_defer_is_made() {
+        loom::model(|| {
+            let (notifier, host) = waiting();
+            let defer = |notifier: Shared<Notifier>| {
+                let _later = DeferReady::begin();
+                notifier.notify();
+            };
+            let other = notifier.clone();
+            let thread = thread::spawn(move || defer(other));
+            host.wait.store(1, SeqCst);
+            notifier.set_waiting(true);
+            defer(notifier);
+            thread.join().expect("no panic");
+            assert_eq!(host.called.load(SeqCst), 1);
+        });
+    }
+
+    #[test]
+    fn there_is_no_call_after_the_callback_was_removed() {
+        loom::model(|| {
+            let (notifier, host) = waiting();
+            let other = notifier.clone();
+            let thread = thread::spawn(move || other.notify());
+            notifier.set_callback(None);
+            host.is_removed.store(true, SeqCst);
+            thread.join().expect("no panic");
+        });
+    }
+}
