@@ -186,7 +186,7 @@ pub(crate) struct ReadTotals {
     pub has_loaded_recovered_backlog: bool,
 }
 
-pub(super) struct Reader {
+pub(super) struct ReadState {
     activity: OnDemand<Activity>,
     sizes: Option<Sizes>,
     /// The queue's next message, if a read has returned it and it did not fit into memory. The next read waits until
@@ -214,9 +214,9 @@ pub(super) struct Reader {
 }
 
 /// Methods that track a read from its start to its completion.
-impl Reader {
-    pub fn new() -> Reader {
-        Reader {
+impl ReadState {
+    pub fn new() -> ReadState {
+        ReadState {
             activity: OnDemand::default(),
             sizes: None,
             refused: None,
@@ -267,7 +267,7 @@ impl Reader {
 
     #[inline]
     pub fn totals(&self) -> ReadTotals {
-        let Reader { reads, failed_reads, loaded, has_loaded_recovered_backlog, .. } = *self;
+        let ReadState { reads, failed_reads, loaded, has_loaded_recovered_backlog, .. } = *self;
         ReadTotals { reads, failed_reads, loaded, has_loaded_recovered_backlog }
     }
 
@@ -410,7 +410,7 @@ impl Reader {
 }
 
 /// Methods that record earlier reads and message sizes, from which the next read is planned.
-impl Reader {
+impl ReadState {
     pub fn max_retry_messages(&self) -> usize {
         self.max_retry_messages as usize
     }

@@ -15,7 +15,7 @@
 use super::lists::{Kind, Links, List, Slots};
 use super::{Answer, NO_KEY, Outcome, Publish};
 use crate::error::{Error, Result};
-use crate::history::{Element, Key, KeyHash, Pool};
+use crate::history::{Element, Key, KeyHash, Slab};
 use crate::memory::Heap;
 
 /// The most slots, and the most buckets.
@@ -26,7 +26,7 @@ const BUCKETS_PER_SLOT: u64 = 4;
 const KEPT_BUCKETS: u64 = 16_384;
 const MERGES_PER_TICK: u64 = 16_384;
 
-type SlotPool<R> = Pool<Slot<R>, 32>;
+type SlotPool<R> = Slab<Slot<R>, 32>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -100,7 +100,7 @@ impl Element for Bucket {
 pub(super) struct Table<R> {
     slots: SlotPool<R>,
     /// They are added and removed only at the end, so their numbers are those below `bucket_count`, which is at least 1.
-    buckets: Pool<Bucket, 256>,
+    buckets: Slab<Bucket, 256>,
     bucket_count: u32,
     /// One less than that count rounded up to a power of two.
     mask: u32,
@@ -127,12 +127,12 @@ impl<R> std::ops::Index<u32> for Table<R> {
 
 impl<R> Table<R> {
     pub(super) fn new(heap: &Heap) -> Result<Table<R>> {
-        let mut buckets = Pool::new(heap.clone());
+        let mut buckets = Slab::new(heap.clone());
         buckets.add(Bucket::free(), MAX_ELEMENTS)?;
         let hash = KeyHash::new(0);
         let first_serial = hash.of(&NO_KEY) / 2 + 1;
         Ok(Table {
-            slots: Pool::new(heap.clone()),
+            slots: Slab::new(heap.clone()),
             buckets,
             bucket_count: 1,
             mask: 0,

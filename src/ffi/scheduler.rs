@@ -7,7 +7,7 @@ use super::object::{call, create, shared};
 use super::read_pool::{CThreads, Pool, qc_read_pool};
 use crate::error::Error;
 use crate::memory::{Heap, Shared};
-use crate::owning::read_pool::Reader;
+use crate::read_pool::Reader;
 use crate::read_pool::read::{Answer, Read, Reply};
 use std::ffi::{c_int, c_void};
 use std::ptr::null_mut;

@@ -28,7 +28,7 @@ pub(crate) trait Element: Sized {
 }
 
 /// A segment has `N` elements: 16, 32 or 256.
-pub(crate) struct Pool<T, const N: usize> {
+pub(crate) struct Slab<T, const N: usize> {
     segments: Vec<Segment<T, N>, Heap>,
     /// The first segment with a free number.
     first_free: u32,
@@ -57,12 +57,12 @@ struct Elements<T, const N: usize> {
     next_free: u32,
 }
 
-impl<T: Element, const N: usize> Pool<T, N> {
+impl<T: Element, const N: usize> Slab<T, N> {
     const ALL_FREE: [u64; 4] = if N == 256 { [u64::MAX; 4] } else { [(1 << N) - 1, 0, 0, 0] };
 
     pub(crate) fn new(heap: Heap) -> Self {
         let few = Vec::new_in(heap.clone());
-        Pool { segments: Vec::new_in(heap), first_free: END, len: 0, spare: None, few, few_used: 0 }
+        Slab { segments: Vec::new_in(heap), first_free: END, len: 0, spare: None, few, few_used: 0 }
     }
 
     /// The element with a number that is or was in use. `None` if its segment has no memory.
@@ -191,7 +191,7 @@ impl<T: Element, const N: usize> Pool<T, N> {
     pub(crate) fn trim(&mut self) {
         self.spare = None;
         if self.len == 0 && self.segments.capacity() + self.few.capacity() > 0 {
-            *self = Pool::new(self.segments.allocator().clone());
+            *self = Slab::new(self.segments.allocator().clone());
         }
     }
 
@@ -201,7 +201,7 @@ impl<T: Element, const N: usize> Pool<T, N> {
     }
 }
 
-impl<T: Element, const N: usize> Index<u32> for Pool<T, N> {
+impl<T: Element, const N: usize> Index<u32> for Slab<T, N> {
     type Output = T;
 
     #[inline(always)]
@@ -210,7 +210,7 @@ impl<T: Element, const N: usize> Index<u32> for Pool<T, N> {
     }
 }
 
-impl<T: Element, const N: usize> IndexMut<u32> for Pool<T, N> {
+impl<T: Element, const N: usize> IndexMut<u32> for Slab<T, N> {
     #[inline(always)]
     fn index_mut(&mut self, number: u32) -> &mut T {
         self.get_mut(number).unwrap_or_else(|| unreachable!("the number is not in use"))
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn the_lowest_free_number_is_next_with_and_without_a_segment() {
         for len in 3..32 {
-            let mut pool = Pool::<u32, 32>::new(Heap::default());
+            let mut pool = Slab::<u32, 32>::new(Heap::default());
             for number in 0..len {
                 assert_eq!(pool.add(100 + number, END), Ok(number));
             }
@@ -251,7 +251,7 @@ mod tests {
     #[test]
     fn trim_frees_all_memory_of_an_empty_pool() {
         let heap = Heap::system().unwrap();
-        let mut pool = Pool::<u32, 32>::new(heap.clone());
+        let mut pool = Slab::<u32, 32>::new(heap.clone());
         for len in 1..40 {
             (0..len).for_each(|_| _ = pool.add(1, END).unwrap());
             (0..len).for_each(|number| _ = pool.remove(number));

@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::group::QueueId;
 use crate::memory::Shared;
 use crate::read_pool::mailbox::Mailbox;
-use crate::usage::call_host;
+use crate::usage::call_broker;
 use std::mem::replace;
 use std::ops::RangeInclusive;
 
@@ -20,7 +20,7 @@ pub(super) struct ReadId {
 
 /// A body in a page. If several destructors panic while a page is dropped, the first panic reaches the caller. The others
 /// are contained, because a panic that leaves a destructor during unwinding aborts the process.
-pub(crate) struct PageBody<B>(Option<B>);
+pub(super) struct PageBody<B>(Option<B>);
 
 impl<B> PageBody<B> {
     #[inline]
@@ -33,13 +33,13 @@ impl<B> Drop for PageBody<B> {
     #[inline]
     fn drop(&mut self) {
         if self.0.is_some() && std::thread::panicking() {
-            call_host(|| drop(self.0.take()));
+            call_broker(|| drop(self.0.take()));
         }
     }
 }
 
 /// The messages that a store has read, or why it could not.
-pub(crate) type Rows<B, E> = std::result::Result<Vec<(Message, PageBody<B>)>, PullError<E>>;
+pub(super) type Rows<B, E> = std::result::Result<Vec<(Message, PageBody<B>)>, PullError<E>>;
 pub(super) type PageMailbox<B, E> = Shared<Mailbox<(ReadId, Rows<B, E>)>>;
 
 /// One store read: the range of sequence numbers that the group asks for, and the messages that you add to it.
@@ -187,7 +187,7 @@ impl<B, E> Page<B, E> {
     }
 
     /// Moves the messages added so far to a draft: a page with the same bounds that reports nothing to the group.
-    pub(crate) fn draft(&mut self) -> Page<B, E> {
+    pub(super) fn draft(&mut self) -> Page<B, E> {
         assert!(
             self.is_open,
             "the page has already been deferred or submitted; do only one of those, once per read"
@@ -196,7 +196,7 @@ impl<B, E> Page<B, E> {
     }
 
     /// Lets `query` fill a draft, and returns the result. The read fails if the query defers or replaces the draft.
-    pub(crate) fn fill_draft(
+    pub(super) fn fill_draft(
         mut self,
         query: impl FnOnce(&mut Self) -> std::result::Result<(), E>,
     ) -> Rows<B, E> {
@@ -222,7 +222,7 @@ impl<B, E> Page<B, E> {
         replace(&mut self.rows, Err(PullError::PageDropped))
     }
 
-    pub(crate) fn post(&mut self, rows: Rows<B, E>) {
+    pub(super) fn post(&mut self, rows: Rows<B, E>) {
         if let Some(mailbox) = self.mailbox.take() {
             mailbox.post((self.id, rows));
         }

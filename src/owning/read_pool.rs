@@ -84,13 +84,13 @@
 
 // This file is only the Rust API. `src/read_pool` has the scheduler and the threads, which C and C++ use too.
 
-use super::Page;
-use crate::memory::Shared;
-use crate::read_pool::read::Read;
-use crate::read_pool::schedule::{ReaderId, Request};
+pub use crate::read_pool::{Reader, Stats};
+
+use super::page::Rows;
+use super::{Page, PullError};
+use crate::error::Error;
+use crate::read_pool::read::{Answer, Read, Reply};
 use crate::read_pool::threads::Threads;
-use crate::read_pool::workers::Workers;
-use crate::sync::next_number;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, io};
@@ -110,22 +110,6 @@ use std::{fmt, io};
 /// daemonize, because its threads do not survive `fork`. A child may drop its copies of the pool and the readers.
 pub struct ReadPool<C> {
     threads: Threads<C, JoinHandle<()>>,
-}
-
-/// A snapshot of a read pool's load and failure counters, as returned by [`ReadPool::stats`].
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Stats {
-    /// The number of reads that are waiting for a worker, or for the end of their retry backoff. It excludes those that
-    /// are still waiting at a group's [read limit](super::Group::set_max_reads).
-    pub waiting: u64,
-    /// The number of queries that occupy a worker, including those that have timed out but not yet returned.
-    pub running: u64,
-    /// The number of queries that have exceeded the timeout since the pool was created.
-    pub timeouts: u64,
-    /// The number of queries that have returned an error, filled an invalid page or panicked before their timeout,
-    /// since the pool was created.
-    pub failures: u64,
 }
 
 impl<C: Send + 'static> ReadPool<C> {
@@ -190,7 +174,7 @@ impl<C> ReadPool<C> {
 
     /// Stops the pool permanently, and blocks until the running queries have returned and the connections are dropped.
     ///
-    /// All waiting, running and future reads fail with [`Error::Stopped`](crate::Error::Stopped). Running queries are
+    /// All waiting, running and future reads fail with [`Error::Stopped`]. Running queries are
     /// interrupted only if the pool has a [cancel hook](ReadPool::with_cancel), so without one, a hung query blocks
     /// this call indefinitely.
     ///
@@ -206,20 +190,6 @@ impl<C> fmt::Debug for ReadPool<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ReadPool").field("stats", &self.stats()).finish_non_exhaustive()
     }
-}
-
-/// One queue's handle for submitting reads to a [`ReadPool`]. Keep it in the queue's store.
-///
-/// Dropping it discards the queue's waiting read, and does not wait for a running one. If you keep the store that
-/// [`remove_queue`](super::Group::remove_queue) returns, the pool still runs the waiting query, and the group ignores
-/// the result.
-///
-/// # Threads
-/// A reader is `Send` and `Sync`, and may outlive its pool. If it is dropped with a read waiting, the current thread
-/// drops that query, and may run the group's [wake-up callback](super::Group::on_signal).
-pub struct Reader<C> {
-    pub(crate) workers: Shared<Workers<C>>,
-    id: ReaderId,
 }
 
 impl<C> Reader<C> {
@@ -248,31 +218,22 @@ impl<C> Reader<C> {
         page: &mut Page<B, E>,
         query: impl FnOnce(&mut Page<B, E>, &mut C) -> Result<(), E> + Send + 'static,
     ) {
-        self.submit_read(page.queue().to_bits(), Read::new(page, query));
-    }
-
-    pub(crate) fn new(workers: &Shared<Workers<C>>) -> Self {
-        Reader { workers: workers.clone(), id: ReaderId(next_number()) }
-    }
-
-    /// Returns false if the pool has stopped, and has therefore failed the read.
-    pub(crate) fn submit_read(&self, queue: u64, read: Read<C>) -> bool {
-        self.workers.submit(Request { reader: self.id, queue }, read)
-    }
-
-    pub(crate) fn discard_waiting(&self) {
-        self.workers.remove_reader(self.id);
+        // The query fills a draft, so that the timer thread can fail the real page while the query is still running.
+        let (queue, draft) = (page.queue(), page.draft());
+        let query = move |connection: &mut C| {
+            let rows = draft.fill_draft(|page| query(page, connection));
+            Answer { has_succeeded: rows.is_ok(), rows: Box::new(rows) }
+        };
+        self.submit_read(queue.to_bits(), Read { query: Box::new(query), reply: Box::new(page.defer()) });
     }
 }
 
-impl<C> Drop for Reader<C> {
-    fn drop(&mut self) {
-        self.discard_waiting();
+impl<B: Send + 'static, E: Send + 'static> Reply for Page<B, E> {
+    fn complete(mut self: Box<Self>, answer: Answer) {
+        self.post(answer.rows.downcast::<Rows<B, E>>().map_or(Err(Error::Internal.into()), |rows| *rows));
     }
-}
 
-impl<C> fmt::Debug for Reader<C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reader").finish_non_exhaustive()
+    fn fail(mut self: Box<Self>, error: Error) {
+        self.post(Err(PullError::Group(error)));
     }
 }

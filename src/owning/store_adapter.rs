@@ -6,7 +6,7 @@ use crate::cursor::{self, FETCH_STARTED, Fetch, Message};
 use crate::error::Error;
 use crate::group::QueueId;
 use crate::memory::Heap;
-use crate::usage::{Reservation, call_host};
+use crate::usage::{Reservation, call_broker};
 use foldhash::fast::FixedState;
 use std::any::Any;
 use std::collections::HashMap;
@@ -143,6 +143,6 @@ impl<S: Store> cursor::Store for Queue<S> {
     fn discard(&mut self, message: &Message) {
         // SAFETY: the caller gives up the address, and all bodies of a group are in one heap.
         let body: S::Body = unsafe { bodies::take(message.user, &self.heap) };
-        call_host(|| drop(body));
+        call_broker(|| drop(body));
     }
 }

@@ -5,6 +5,7 @@
 //! | `schedule.rs` | Decides which read runs next, and how long a failing queue backs off |
 //! | `workers.rs` | Runs the queries, and enforces their timeout |
 //! | `threads.rs` | Starts and joins the threads |
+//! | `reader.rs` | Submits the reads of one queue |
 //! | `read.rs` | Separates a query from the reply that its group waits for |
 //! | `mailbox.rs` | Carries finished reads to the group's thread, also those that a broker completes without a pool |
 //! | `raw_group/` | Connects the pool to the groups of the C API |
@@ -15,8 +16,13 @@ pub(crate) mod mailbox;
 #[cfg(all(feature = "capi", any(test, not(loom))))]
 pub(crate) mod raw_group;
 pub(crate) mod read;
-pub(crate) mod schedule;
+mod reader;
+mod schedule;
+mod stats;
 #[cfg(all(test, not(loom)))]
 mod tests;
 pub(crate) mod threads;
 pub(crate) mod workers;
+
+pub use reader::Reader;
+pub use stats::Stats;

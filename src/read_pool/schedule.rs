@@ -14,7 +14,7 @@
 //!    Suspicion ends by itself, so that a repaired connection comes back into use, but lasts long enough to make each
 //!    further failure cheap.
 
-use crate::owning::read_pool::Stats;
+use super::Stats;
 use crate::sync::Instant;
 use std::collections::BTreeMap;
 use std::mem::take;

@@ -2,7 +2,7 @@
 //!
 //! # Invariants
 //! 1. One mutex guards the state. No code of the broker runs under it: no query, no cancel hook, no wake-up callback of a
-//!    group, and no destructor of a query or a body. All of these run in `call_host`, which contains their panics.
+//!    group, and no destructor of a query or a body. All of these run in `call_broker`, which contains their panics.
 //! 2. Exactly one thread completes a read: the one that takes its `Reply` out of the state.
 //! 3. A query is cancelled only after its `Reply` has been taken. A cancelled query may return no rows, which the group
 //!    would mistake for an empty range.
@@ -16,15 +16,15 @@
 //! 7. A forked child never takes the mutex, because one of its parent's threads may have held it. The child fails new
 //!    reads, and leaves the inherited ones alone, because completing them would run the parent's callbacks.
 
+use super::Stats;
 use super::read::{Query, Read, Reply};
 use super::schedule::{MAX_STRIKES, ReaderId, Request, Schedule};
 use crate::error::Error;
 use crate::group::Inbox;
 use crate::memory::Shared;
-use crate::owning::read_pool::Stats;
 use crate::sync::process::forks;
 use crate::sync::{Condvar, Instant, Mutex, MutexGuard, lock, now, wait};
-use crate::usage::call_host;
+use crate::usage::call_broker;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -116,7 +116,7 @@ impl<C> Workers<C> {
         self.has_changed.notify_all();
         waiting.into_iter().for_each(Read::discard);
         for reply in replies {
-            call_host(|| reply.fail(Error::Stopped));
+            call_broker(|| reply.fail(Error::Stopped));
         }
     }
 
@@ -170,10 +170,10 @@ impl<C> Workers<C> {
     pub fn run_worker(&self, worker: usize, connection: &mut C) {
         while let Some(query) = self.next_query(worker) {
             let mut answer = None; // stays empty if the query panics
-            call_host(|| answer = Some(query(connection)));
+            call_broker(|| answer = Some(query(connection)));
             let (reply, pause) =
                 self.finish(worker, answer.as_ref().is_some_and(|answer| answer.has_succeeded));
-            call_host(move || {
+            call_broker(move || {
                 if let Some((reply, answer)) = reply.zip(answer) {
                     reply.complete(answer);
                 }
@@ -247,10 +247,10 @@ impl<C> Workers<C> {
     pub fn run_timer(&self, mut cancel: impl FnMut(usize)) {
         while let Some(alarm) = self.next_alarm() {
             match alarm {
-                Alarm::TimeOut(reply) => call_host(|| reply.fail(Error::Timeout)),
+                Alarm::TimeOut(reply) => call_broker(|| reply.fail(Error::Timeout)),
                 Alarm::Wake(group) => group.wake(),
                 Alarm::Cancel(worker) => {
-                    call_host(|| cancel(worker));
+                    call_broker(|| cancel(worker));
                     self.finish_cancelling(worker);
                 }
             }

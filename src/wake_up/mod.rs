@@ -16,7 +16,7 @@ use crate::sync::{
     AtomicBool, Condvar, Mutex, MutexGuard, ThreadNumber, lock, next_number, thread_local, thread_number,
     wait,
 };
-use crate::usage::call_host;
+use crate::usage::call_broker;
 use allocator_api2::boxed::Box;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ use std::task::{Context, Poll, Waker};
 pub(crate) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
 #[derive(Default)]
-pub(crate) struct Notifier {
+pub(crate) struct WakeUp {
     /// The last pull returned nothing, and the callback was not called since.
     is_waiting: AtomicBool,
     calls: Mutex<Calls>,
@@ -45,7 +45,7 @@ struct Calls {
     running: Option<ThreadNumber>,
     /// Whether it is on the list of some thread, and the next one there.
     is_deferred: bool,
-    next: Option<Shared<Notifier>>,
+    next: Option<Shared<WakeUp>>,
 }
 
 impl Calls {
@@ -67,13 +67,13 @@ fn take_wakers(wakers: &mut Wakers) -> Option<Wakers> {
 #[inline]
 fn wake_all(wakers: Option<Wakers>) {
     if let Some(wakers) = wakers {
-        wakers.into_values().for_each(|waker| call_host(|| waker.wake()));
+        wakers.into_values().for_each(|waker| call_broker(|| waker.wake()));
     }
 }
 
 /// The future of `ready`.
 struct Ready {
-    notifier: Shared<Notifier>,
+    notifier: Shared<WakeUp>,
     number: u64,
 }
 
@@ -105,7 +105,7 @@ impl Drop for Ready {
 #[derive(Default)]
 struct Deferred {
     guards: Cell<usize>,
-    first: Cell<ManuallyDrop<Option<Shared<Notifier>>>>,
+    first: Cell<ManuallyDrop<Option<Shared<WakeUp>>>>,
 }
 
 thread_local! {
@@ -156,7 +156,7 @@ pub(crate) struct CursorCall(());
 #[cfg(all(feature = "capi", not(loom)))]
 impl CursorCall {
     #[inline(never)]
-    pub(super) fn begin(notifier: &Notifier) -> CursorCall {
+    pub(super) fn begin(notifier: &WakeUp) -> CursorCall {
         cursor_call::begin(notifier.address());
         CursorCall(())
     }
@@ -191,7 +191,7 @@ fn call_deferred() {
 /// This must happen before any callback runs. A callback may yield, and an interrupted call that ends meanwhile has to
 /// find its notifier on the thread's list.
 #[cold]
-fn put_back_interrupted(mut next: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
+fn put_back_interrupted(mut next: Option<Shared<WakeUp>>) -> Option<Shared<WakeUp>> {
     let (mut first, mut last) = (None, None);
     while let Some(notifier) = next {
         next = lock(&notifier.calls).next.take();
@@ -208,7 +208,7 @@ fn put_back_interrupted(mut next: Option<Shared<Notifier>>) -> Option<Shared<Not
 
 /// Replaces the head of this thread's list, and returns the old one.
 #[inline]
-fn replace_deferred(first: Option<Shared<Notifier>>) -> Option<Shared<Notifier>> {
+fn replace_deferred(first: Option<Shared<WakeUp>>) -> Option<Shared<WakeUp>> {
     ManuallyDrop::into_inner(DEFERRED.with(|deferred| deferred.first.replace(ManuallyDrop::new(first))))
 }
 
@@ -219,14 +219,14 @@ fn is_deferring() -> bool {
 
 /// Takes over a list that `cursor_call` has handed out.
 #[inline]
-fn from_due(due: cursor_call::Due) -> Option<Shared<Notifier>> {
+fn from_due(due: cursor_call::Due) -> Option<Shared<WakeUp>> {
     // SAFETY: only `call_or_defer` stores such a pointer, which it gets from `into_raw`. `cursor_call` returns each one
     // once, when it is replaced or the call ends.
-    due.map(|first| unsafe { Shared::from_raw(first.cast::<Notifier>().as_ptr()) })
+    due.map(|first| unsafe { Shared::from_raw(first.cast::<WakeUp>().as_ptr()) })
 }
 
 #[inline]
-fn call_all(mut next: Option<Shared<Notifier>>) {
+fn call_all(mut next: Option<Shared<WakeUp>>) {
     while let Some(notifier) = next {
         let mut calls = lock(&notifier.calls);
         calls.is_deferred = false;
@@ -235,7 +235,7 @@ fn call_all(mut next: Option<Shared<Notifier>>) {
     }
 }
 
-impl Shared<Notifier> {
+impl Shared<WakeUp> {
     pub(crate) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
         let number = next_number();
         // Under the lock, as in `notify`: the end of the wait is either seen here or finds the future.
@@ -276,7 +276,7 @@ impl Shared<Notifier> {
     }
 }
 
-impl Notifier {
+impl WakeUp {
     fn address(&self) -> usize {
         std::ptr::from_ref(self).addr()
     }
@@ -314,7 +314,7 @@ impl Notifier {
             let (callback, futures) = (calls.callback.clone(), take_wakers(&mut calls.futures));
             drop(calls);
             wake_all(futures);
-            callback.inspect(|callback| call_host(&***callback));
+            callback.inspect(|callback| call_broker(&***callback));
             calls = lock(&self.calls);
         }
         calls.running = None;
@@ -360,9 +360,9 @@ mod loom_models {
         is_removed: AtomicBool,
     }
 
-    fn waiting() -> (Shared<Notifier>, Arc<Host>) {
+    fn waiting() -> (Shared<WakeUp>, Arc<Host>) {
         let (notifier, host) =
-            (Shared::new(Notifier::default(), &Heap::default()).expect("memory"), Arc::new(Host::default()));
+            (Shared::new(WakeUp::default(), &Heap::default()).expect("memory"), Arc::new(Host::default()));
         let seen = host.clone();
         let on_ready = move || {
             assert!(!seen.is_running.swap(true, SeqCst), "two calls at once");
@@ -431,7 +431,7 @@ mod loom_models {
     fn a_call_that_two_threads_defer_is_made() {
         loom::model(|| {
             let (notifier, host) = waiting();
-            let defer = |notifier: Shared<Notifier>| {
+            let defer = |notifier: Shared<WakeUp>| {
                 let _later = DeferReady::begin();
                 notifier.notify();
             };

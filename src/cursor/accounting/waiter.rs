@@ -12,7 +12,7 @@ use crate::cursor::policy::{Options, Wait};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::usage::{Asker, Goal, Pending, PerSource, Source};
-use crate::wake_up::{Callback, Notifier};
+use crate::wake_up::{Callback, WakeUp};
 
 /// Whether a read has the memory to start.
 #[derive(Clone, Copy, PartialEq)]
@@ -25,7 +25,7 @@ pub(crate) enum Memory {
 pub(crate) struct Waiter {
     /// The request at each source. `free` also serves for waiting until the queue's own usage has fallen.
     requests: PerSource<Option<Pending>>,
-    notifier: Shared<Notifier>,
+    notifier: Shared<WakeUp>,
     /// What the last pull waits for, if it returned nothing. The value remains after `on_ready`, until the next pull.
     reason: Option<Wait>,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Waiter {
 impl Waiter {
     pub fn new() -> Result<Waiter> {
         // Use the default heap, because other threads may hold the notifier after the cursor's allocator is gone.
-        let notifier = Shared::new(Notifier::default(), &Heap::default())?;
+        let notifier = Shared::new(WakeUp::default(), &Heap::default())?;
         Ok(Waiter { requests: PerSource::default(), notifier, reason: None })
     }
 

@@ -19,7 +19,7 @@ use super::eviction::order::Rank;
 use super::lists::{Lists, Slot};
 use super::policy::{EVICTION_PERCENT, exceeds_quota};
 use super::quotas;
-use crate::cursor::{Callback, Notifier};
+use crate::cursor::{Callback, WakeUp};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, Mutex};
@@ -65,7 +65,7 @@ impl Events {
 
 pub struct Inbox {
     events: Mutex<Events>,
-    wake_up: Shared<Notifier>,
+    wake_up: Shared<WakeUp>,
 }
 
 /// Methods for any thread.
@@ -123,7 +123,7 @@ impl Inbox {
     /// The inbox is not allocated from the broker's heap, because other threads may hold it after the group and its
     /// allocator are gone.
     pub fn new(heap: &Heap) -> Result<Shared<Inbox>> {
-        let wake_up = Shared::new(Notifier::default(), &Heap::default())?;
+        let wake_up = Shared::new(WakeUp::default(), &Heap::default())?;
         Shared::new(Inbox { events: Mutex::new(Events::new(heap)), wake_up }, &Heap::default())
     }
 

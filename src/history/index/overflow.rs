@@ -6,10 +6,10 @@
 
 use super::bucket::{Bucket, Link};
 use crate::error::Result;
-use crate::history::slab::{Element, Pool};
+use crate::history::slab::{Element, Slab};
 
 /// Overflow buckets by number. A segment is large enough for its memory to go back to the system.
-pub(super) type Overflow = Pool<Bucket, 256>;
+pub(super) type Overflow = Slab<Bucket, 256>;
 
 impl Element for Bucket {
     fn free() -> Bucket {

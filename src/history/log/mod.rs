@@ -105,7 +105,7 @@
 //! below. Their constants are small, because they touch only a few words per segment or memory mapping, and no records.
 //! The last two items have no bound that the library can enforce.
 //!
-//! - **A pool's segment table doubles** (`Pool::add` in `../pool.rs`). The table is a `Vec`, so the insert that
+//! - **A pool's segment table doubles** (`Slab::add` in `../pool.rs`). The table is a `Vec`, so the insert that
 //!   outgrows it copies all of it. The tree's table has 16 bytes per 32 chunks, or about 50 KB for 100 million IDs in
 //!   full chunks. Sparse chunks need more per ID, but the limit of 2^22 chunks caps the copy at 1 MiB. The table for
 //!   the overflow buckets has 16 bytes per 256 of them, or about 30 KB for 100 million IDs.

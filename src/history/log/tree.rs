@@ -8,7 +8,7 @@
 //! over a fixed array, this tree has a chunk in every node, and rebalances as chunks are appended or removed. Searches
 //! and updates take O(log chunks) steps, and the height is at most 31 at the limit of 2^22 chunks.
 //!
-//! The nodes are stored in a [`Pool`], where a node's index is its chunk number. Looking up a record therefore needs no
+//! The nodes are stored in a [`Slab`], where a node's index is its chunk number. Looking up a record therefore needs no
 //! tree search, and with in-order traffic the log searches or updates the tree only a few times per chunk.
 //!
 //! # Invariants
@@ -21,7 +21,7 @@ use super::chunk::Chunk;
 use super::{NEVER, NONE, PLACE_BITS};
 use crate::error::Result;
 use crate::history::index::prefetch;
-use crate::history::slab::{Element, Pool};
+use crate::history::slab::{Element, Slab};
 use crate::memory::Heap;
 
 /// The limit on chunks in a log: a chunk number must fit into a 32-bit record number together with the place.
@@ -85,7 +85,7 @@ impl Element for Node {
 pub(super) struct Tree {
     /// The nodes, indexed by chunk number. For a number that is not in use, `get` returns either `None` or a
     /// placeholder node with an empty chunk. For `NONE`, it always returns `None`.
-    pub(super) nodes: Pool<Node, 32>,
+    pub(super) nodes: Slab<Node, 32>,
     root: u32,
     /// The number of the newest chunk, below which `push` attaches the next one, or `NONE` if the tree is empty.
     last: u32,
@@ -94,7 +94,7 @@ pub(super) struct Tree {
 impl Tree {
     /// Creates an empty tree, which allocates nothing from `heap` until the first `push`.
     pub(super) fn new(heap: &Heap) -> Tree {
-        Tree { nodes: Pool::new(heap.clone()), root: NONE, last: NONE }
+        Tree { nodes: Slab::new(heap.clone()), root: NONE, last: NONE }
     }
 
     /// Returns the combined summary of all chunks, in constant time.

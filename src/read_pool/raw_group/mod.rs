@@ -17,6 +17,7 @@ mod loom_models;
 
 pub use collector::Collector;
 
+use super::Reader;
 use super::mailbox::Mailbox;
 use super::read::{Answer, Read, Reply};
 use super::workers::Workers;
@@ -24,7 +25,6 @@ use crate::cursor::Message;
 use crate::error::{Error, Result};
 use crate::group::QueueId;
 use crate::memory::Shared;
-use crate::owning::read_pool::Reader;
 use crate::sync::{Mutex, lock};
 use std::mem::replace;
 

@@ -1,7 +1,7 @@
 //! Compares the schedule with a model that keeps only a log of outcomes, and derives every decision from it.
 
-use crate::owning::read_pool::Stats;
 use crate::random::{Random, rounds, sampled};
+use crate::read_pool::Stats;
 use crate::read_pool::schedule::{ReaderId, Request, Schedule};
 use std::cmp::Ordering::{Equal, Greater, Less};
 use std::collections::BTreeSet;

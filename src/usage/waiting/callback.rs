@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Runs code that the broker has supplied. The caller must hold no lock of the library. A panic is caught and
 /// discarded, because the panic hook has already reported it.
-pub(crate) fn call_host(callback: impl FnOnce()) {
+pub(crate) fn call_broker(callback: impl FnOnce()) {
     crate::sync::assert_locks(0);
     if cfg!(loom) {
         return callback();

@@ -18,7 +18,7 @@
 //! 2. The bytes are charged before a request is granted, so a woken producer never has to compete for them again. If
 //!    another outcome wins the race, the thread that charged them subtracts them.
 
-use super::callback::call_host;
+use super::callback::call_broker;
 use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
 use super::keys::{FOR_SPACE, Keys, QUEUED};
@@ -498,11 +498,11 @@ impl Access<'_> {
             && let Some(callback) = &self.callback
         {
             wakeups |= self.origin.before_callback();
-            call_host(|| callback(outcome));
+            call_broker(|| callback(outcome));
         }
         wakeups |= self.unregister();
         if let Some(waker) = waker {
-            call_host(|| waker.wake());
+            call_broker(|| waker.wake());
         }
         (EndResult::Unregistered, wakeups)
     }

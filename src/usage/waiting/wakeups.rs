@@ -14,7 +14,7 @@
 //!    notifier gives up its role and checks for more work in one critical section of the tracker's lock, so it cannot
 //!    miss work that those calls have left.
 
-use super::callback::call_host;
+use super::callback::call_broker;
 use super::lifecycle::EndResult;
 use super::listener::Listener;
 use super::timer;
@@ -99,7 +99,7 @@ impl Shared<Usage> {
                 // percentage.
                 self.unlock_and_start_timer(locked);
                 for_parents |= self.before_callback();
-                call_host(report);
+                call_broker(report);
                 locked = self.lock();
                 locked.listener_sequence += 1;
                 self.changed.notify_all();

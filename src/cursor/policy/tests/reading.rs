@@ -5,7 +5,7 @@ use crate::Heap;
 use crate::cursor::messages::backlog::Position;
 use crate::cursor::policy::reading::*;
 use crate::cursor::read_causes::diagnosis::ReadBounds;
-use crate::cursor::read_state::{Read, Reader};
+use crate::cursor::read_state::{Read, ReadState};
 use crate::cursor::{Fetch, Message};
 
 /// A pull of 10 messages from a long backlog, with messages of 100 bytes.
@@ -91,7 +91,7 @@ fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the
 #[test]
 fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
-        let mut reader = Reader::new();
+        let mut reader = ReadState::new();
         let end = Position { previous: 1 << 40, not_cached: 0 };
         reader.begin_read(&Heap::default()).unwrap();
         let one = Bound::full_page(1);
