@@ -8,7 +8,7 @@
 use super::Cursor;
 use super::accounting::waiter::Memory;
 use super::policy::Wait;
-use super::pull::NextRange;
+use super::read::NextRange;
 use super::store::Store;
 use crate::error::Result;
 

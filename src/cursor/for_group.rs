@@ -6,18 +6,10 @@
 use super::accounting::account::Membership;
 use super::accounting::window_shrinking;
 use super::call::Notify;
-use super::store::END;
 use super::{CauseCounts, Cursor, ReadCause, ReadTotals, Store, Wait};
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::{Source, Usage};
-
-/// The number and total size of the messages that an eviction has discarded.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Evicted {
-    pub messages: u64,
-    pub bytes: u64,
-}
 
 /// A setting that a group changes in one of its cursors. The settings for the read limit are in `read_limit.rs`.
 #[derive(Clone, Copy)]
@@ -257,43 +249,6 @@ impl<S: Store> Cursor<S> {
             cursor.trim_withdrawn();
             cursor.usage().trim();
         });
-    }
-
-    /// Like `evict`, but at least `keep_bytes` of the committed messages stay in the cache.
-    pub(crate) fn evict_beyond(&mut self, keep_bytes: u64, bytes: u64) -> Evicted {
-        self.call(Notify::IfReady, |cursor| {
-            let max_bytes = cursor.evictable_bytes().saturating_sub(keep_bytes);
-            let (mut evicted, mut end) = (Evicted::default(), END);
-            while evicted.bytes < bytes
-                && let Some(message) = cursor.cache.newest_evictable(0, end, &mut cursor.uncommitted)
-                && evicted.bytes + u64::from(message.size_bytes) <= max_bytes
-            {
-                evicted.bytes += cursor.evict_one(message.sequence);
-                evicted.messages += 1;
-                end = message.sequence;
-            }
-            if evicted.messages > 0 {
-                cursor.move_evicted_to_backlog();
-                cursor.account.release(evicted.bytes);
-                cursor.consumers.note_external_eviction();
-            }
-            evicted
-        })
-    }
-
-    /// Releases as many bytes at the parents as evicting `bytes` would. Unless the queue has a hard limit, its next
-    /// message stays cached, if necessary as the overdraft. The queue must have nothing in flight.
-    pub(crate) fn evict_or_overdraw(&mut self, bytes: u64) -> Evicted {
-        if self.has_hard_limit || !self.has_next() {
-            return self.evict_beyond(0, bytes);
-        }
-        let evicted = self.evict_beyond(1, bytes);
-        if evicted.bytes < bytes {
-            // Only the next message is still cached. Turn all of it into overdraft, not just the missing bytes, because
-            // otherwise each later producer would have to wait for another eviction.
-            self.call(Notify::IfReady, |cursor| cursor.account.raise_overdraft_to(cursor.evictable_bytes()));
-        }
-        evicted
     }
 
     /// Calls [`window_shrinking::leave_fifo_half`] for a queue that has become idle, so that its debt does not block turns.

@@ -8,7 +8,7 @@ use super::call::Notify;
 use super::messages::backlog::Range;
 use super::policy::borrowing;
 use super::policy::reading::{self, Bound};
-use super::pull::NextRange;
+use super::read::NextRange;
 use super::{Cursor, Message, ReadCause, Store};
 use crate::usage::Source;
 

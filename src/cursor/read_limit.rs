@@ -6,7 +6,7 @@
 //! holding capacity under the read limit until a consumer returns could block all other queues.
 
 use super::call::Notify;
-use super::pull::Step;
+use super::read::Step;
 use super::{Cursor, Store};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

@@ -1,0 +1,114 @@
+//! Removes messages that have expired, were aborted or were purged, and keeps their rows out of later reads.
+
+use super::accounting::window_shrinking;
+use super::messages::entries::Body;
+use super::messages::withdrawn::Span;
+use super::store::END;
+use super::{Cursor, Message, Store};
+
+impl<S: Store> Cursor<S> {
+    /// Forgets a message that the broker has removed or aborted, and no longer expects it from the store. The backlog
+    /// stays as it is: a read will find that the message is gone.
+    ///
+    /// If the message has a body, either this discards it, or it is the broker's and this returns the message.
+    pub(super) fn forget_removed(&mut self, sequence: u64) -> Option<Message> {
+        let (mut unsent, mut had_entry) = (None, true);
+        if let Some(message) = self.cache.remove_cached(sequence) {
+            self.store.discard(&message);
+            self.account.release(message.size_bytes.into());
+        } else if let Some((message, body)) = self.cache.remove_delivered(sequence) {
+            match body {
+                Body::Unsent => unsent = Some(message),
+                Body::Sent => self.store.discard(&message),
+                Body::Released => {}
+            }
+            window_shrinking::release_acknowledged(&mut self.account, message.size_bytes.into());
+        } else {
+            had_entry = self.cache.forget_evicted(sequence, sequence.saturating_add(1));
+            if had_entry {
+                self.ledger.note_possible_explanation(sequence);
+            }
+        }
+        self.reader.note_deleted(sequence);
+        self.diagnosis.note_deleted(sequence, &self.backlog);
+        if self.reader.refused().is_some_and(|refused| refused.sequence.get() == sequence) {
+            self.forget_sizes();
+        }
+        // The ledger has already dealt with a withdrawn message, such as one that is first removed and then aborted.
+        if !had_entry && !self.withdrawn.contains(sequence) {
+            self.ledger.note_removed(sequence, &self.backlog);
+        }
+        unsent
+    }
+
+    /// Returns how many uncommitted messages are in the backlog, and have not been removed.
+    pub(super) fn count_uncached_writes(&mut self) -> u64 {
+        let (mut count, mut write) = (0, self.uncommitted.first_sequence());
+        while write < END {
+            let is_removed = write < self.backlog.first_sequence() || self.withdrawn.contains(write);
+            count += u64::from(!is_removed && !self.cache.is_cached(write));
+            write = self.uncommitted.next_after(write);
+        }
+        count
+    }
+
+    /// The messages are gone for which the requests were made.
+    pub(super) fn forget_sizes(&mut self) {
+        self.reader.forget_sizes();
+        self.stop_wanting_memory();
+    }
+}
+
+/// Keeping withdrawn messages out of later reads: see `messages/withdrawn.rs`.
+impl<S: Store> Cursor<S> {
+    /// No range of the backlog begins before this sequence, now or after any eviction.
+    fn first_readable(&self) -> u64 {
+        let oldest =
+            self.backlog.first_sequence().min(self.cache.first_cached()).min(self.cache.first_evicted());
+        oldest.max(self.cache.last_delivered() + 1)
+    }
+
+    /// Call it after the cache has forgotten the span's messages.
+    pub(super) fn withdraw(&mut self, span: Span) {
+        self.trim_withdrawn();
+        if span.last >= self.first_readable() {
+            self.withdrawn.add(span, &self.heap);
+        }
+    }
+
+    /// A purge cuts the backlog only up to the oldest uncommitted write, so this withdraws the committed messages behind it.
+    pub(super) fn withdraw_purged(&mut self) {
+        self.trim_withdrawn();
+        let mut write = self.uncommitted.first_sequence();
+        while write < END {
+            let next_write = self.uncommitted.next_after(write);
+            let position = self.uncommitted.position_of(next_write).unwrap_or(self.backlog.end());
+            self.withdraw(Span { after: write, last: position.previous });
+            write = next_write;
+        }
+    }
+
+    /// The broker has to delete a committed message before it removes it. Only a few such removals get a span, because one
+    /// for each would let a queue whose messages expire unread grow without bound.
+    pub(super) fn withdraw_removed(&mut self, sequence: u64) {
+        if let Some(position) = self.uncommitted.position_of(sequence) {
+            self.withdraw(Span { after: position.previous, last: sequence });
+            if sequence >= self.first_readable() && !self.withdrawn.contains(sequence) {
+                self.ledger.set_has_forgotten_removal(true);
+            }
+        } else if sequence > self.cache.last_delivered()
+            && sequence <= self.backlog.end().previous
+            && self.withdrawn.note_removed(sequence, &self.heap)
+        {
+            self.ledger.set_has_forgotten_removal(true);
+        }
+    }
+
+    /// Frees the spans that no read can reach any more.
+    #[inline]
+    pub(super) fn trim_withdrawn(&mut self) {
+        if !self.withdrawn.is_empty() {
+            self.withdrawn.forget_before(self.first_readable());
+        }
+    }
+}
