@@ -112,7 +112,7 @@ impl<S: Store> Cursor<S> {
 
         // The next pull has to read, but needs no memory to report a failed read or to evict later messages first.
         let need = self.need();
-        if self.reader.has_failed() || need.can_evict {
+        if self.read_state.has_failed() || need.can_evict {
             self.stop_wanting_memory();
             return Readiness::Ready;
         }
@@ -173,13 +173,13 @@ impl<S: Store> Cursor<S> {
             self.cache.last_delivered() < first_uncommitted,
             "deliveries must stop before the oldest uncommitted write"
         );
-        if let Some(fetch) = self.reader.current() {
+        if let Some(fetch) = self.read_state.current() {
             assert!(fetch.last < first_uncommitted, "a read must end before the oldest uncommitted write");
             assert!(!self.waiter.has_request(), "a queue must not wait for memory during a read");
         }
-        if self.reader.is_queued() {
+        if self.read_state.is_queued() {
             assert!(
-                !self.reader.is_reading() && !self.waiter.has_request(),
+                !self.read_state.is_reading() && !self.waiter.has_request(),
                 "a queue with a queued read must neither be reading nor wait for memory"
             );
         }

@@ -31,12 +31,12 @@ impl<S: Store> Cursor<S> {
     pub(super) fn evict_one(&mut self, sequence: u64) -> u64 {
         let Some(message) = self.cache.evict(sequence) else { return 0 };
         self.store.discard(&message);
-        self.reader.note_evicted(&message);
+        self.read_state.note_evicted(&message);
         message.size_bytes.into()
     }
 
     pub(super) fn move_evicted_to_backlog(&mut self) {
-        let last_being_read = self.reader.current().map_or(0, |fetch| fetch.last);
+        let last_being_read = self.read_state.current().map_or(0, |fetch| fetch.last);
         self.cache.move_evicted_to(&mut self.backlog, &mut self.ledger, last_being_read);
         self.diagnosis.forget_previous_page();
     }

@@ -19,7 +19,7 @@ pub(crate) enum Directive {
     Join,
     /// Makes the queue stop at messages that its store leaves out of a page (`missing_messages/mod.rs`).
     CheckPages,
-    /// Sets the option `page_bytes` to apply or lift a quota. The group must check `accepts_quota` first.
+    /// Limits the size of pages. `u64::MAX` lifts the quota. The group must check `accepts_quota` first.
     Quota { bytes: u64 },
     /// Whether the consumers that have left will poll again, so that new messages are cached for them.
     ExpectPoll(bool),
@@ -42,13 +42,13 @@ impl<S: Store> Cursor<S> {
 
     #[inline]
     pub(crate) fn read_totals(&self) -> ReadTotals {
-        self.reader.totals()
+        self.read_state.totals()
     }
 
     /// Returns how many reads have completed with each [`ReadCause`] since `reset_cause_counts`.
     #[inline]
     pub(crate) fn cause_counts(&self) -> &CauseCounts {
-        self.reader.cause_counts()
+        self.read_state.cause_counts()
     }
 
     pub(crate) fn last_read_cause(&self) -> Option<ReadCause> {
@@ -131,7 +131,7 @@ impl<S: Store> Cursor<S> {
 
     /// Returns the queue's smallest fair share at any parent, ignoring lent shares, or `u64::MAX` if none has a limit.
     pub(crate) fn share_among_all(&self) -> u64 {
-        self.account.strictest_parent().map_or(u64::MAX, |parent| parent.share())
+        self.account.strictest_parent().map_or(u64::MAX, |parent| parent.fair_share())
     }
 
     /// Whether any parent's reserve pool has too few bytes left for the oldest reservation that waits there. Only
@@ -162,12 +162,12 @@ impl<S: Store> Cursor<S> {
     /// Whether a pull would need a new store read, because the next message is neither cached nor being read.
     #[inline(always)]
     pub(crate) fn has_to_read(&self) -> bool {
-        self.has_backlog() && !self.has_next() && !self.reader.is_reading()
+        self.has_backlog() && !self.has_next() && !self.read_state.is_reading()
     }
 
     /// Whether a read is in progress or queued, or the cache has the next message.
     pub(crate) fn has_read_or_next(&self) -> bool {
-        self.reader.is_reading() || self.reader.is_queued() || self.has_next()
+        self.read_state.is_reading() || self.read_state.is_queued() || self.has_next()
     }
 
     /// Whether the group may change the page size now. It may not while the queue waits for memory, because requests
@@ -176,10 +176,10 @@ impl<S: Store> Cursor<S> {
         !self.waiter.has_request()
     }
 
-    /// Returns the option `page_bytes` as the broker has set it, even if a quota has lowered the page size.
+    /// Returns the option `page_bytes`, which is the size of a page if no quota applies.
     #[inline]
     pub(crate) fn full_page_bytes(&self) -> u64 {
-        self.full_page_bytes
+        self.options.page_bytes
     }
 
     /// Returns what the last pull is waiting for, if that pull returned nothing.
@@ -195,7 +195,7 @@ impl<S: Store> Cursor<S> {
 
     /// Estimates the size of the next message to be read from the largest recent one. Returns 0 if no size is known.
     pub(crate) fn expected_message_bytes(&self) -> u64 {
-        self.reader.largest_bytes().unwrap_or(0)
+        self.read_state.largest_bytes().unwrap_or(0)
     }
 
     /// Whether a request for memory has completed, and no pull has collected its outcome and any granted bytes yet.
@@ -215,14 +215,14 @@ impl<S: Store> Cursor<S> {
             Directive::LendShare(true) => cursor.account.set_membership(Membership::LendsShare),
             Directive::CheckPages => cursor.ledger.begin_checking(),
             Directive::SlowStart => cursor.account.lent_shares.note_reclaim(),
-            Directive::Quota { bytes } => cursor.options.page_bytes = bytes,
+            Directive::Quota { bytes } => cursor.quota_bytes = bytes,
             Directive::ExpectPoll(is_expected) => cursor.consumers.expect_poll(is_expected),
         });
     }
 
     #[inline]
     pub(crate) fn reset_cause_counts(&mut self) {
-        self.reader.reset_cause_counts();
+        self.read_state.reset_cause_counts();
     }
 
     /// Updates `missing_messages` after a read or a removal, and returns how much it has changed.
@@ -245,7 +245,7 @@ impl<S: Store> Cursor<S> {
             cursor.cache.trim();
             cursor.backlog.trim();
             cursor.uncommitted.trim();
-            cursor.reader.trim();
+            cursor.read_state.trim();
             cursor.trim_withdrawn();
             cursor.usage().trim();
         });
@@ -279,7 +279,7 @@ impl<S: Store> Cursor<S> {
                 if let Some((message, freed)) = cursor.cache.release_body(sequence)? {
                     cursor.store.discard(&message);
                     // Include the message in the size estimate, because a requeue would cause it to be read again.
-                    cursor.reader.note_size(&message);
+                    cursor.read_state.note_size(&message);
                     window_shrinking::release_acknowledged(&mut cursor.account, freed);
                 }
                 Ok(())

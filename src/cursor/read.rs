@@ -55,7 +55,7 @@ impl<S: Store> Cursor<S> {
             return NextRange::None(Wait::Messages);
         };
         let first_uncommitted = self.uncommitted.first_sequence();
-        if first_uncommitted <= range.first || self.reader.is_reading() || self.reader.is_queued() {
+        if first_uncommitted <= range.first || self.read_state.is_reading() || self.read_state.is_queued() {
             return NextRange::None(Wait::Commit);
         }
         NextRange::Readable(Range { last: range.last.min(first_uncommitted - 1), ..range })
@@ -68,11 +68,11 @@ impl<S: Store> Cursor<S> {
         let can_evict = self.cache.cached_count() > self.uncommitted.count();
         Need {
             queue: self.demand(),
-            refused_bytes: self.reader.refused().map(|message| message.size_bytes.into()),
-            smallest_bytes: self.reader.smallest_bytes().unwrap_or(0),
+            refused_bytes: self.read_state.refused().map(|message| message.size_bytes.into()),
+            smallest_bytes: self.read_state.smallest_bytes().unwrap_or(0),
             can_evict,
             has_hard_limit: self.has_hard_limit,
-            is_behind_released: self.reader.refused().is_some()
+            is_behind_released: self.read_state.refused().is_some()
                 && !self.has_hard_limit
                 && self.cache.has_only_released_in_flight(),
             // Requeuing a released message can put it ahead of a cached overdraft, which then has to be evicted.
@@ -88,7 +88,7 @@ impl<S: Store> Cursor<S> {
             NextRange::Readable(range) => range,
             NextRange::None(reason) => return Ok(Step::MustWait(reason)),
         };
-        self.reader.report_failure()?;
+        self.read_state.report_failure()?;
         if self.must_queue_read() && self.try_queue_read_without_memory() {
             return Ok(Step::MustWait(Wait::Commit));
         }
@@ -99,13 +99,16 @@ impl<S: Store> Cursor<S> {
 
         let need = self.need();
         match self.waiter.reserve_or_request(&mut self.account, &mut self.fill, &self.options, &need)? {
-            Memory::Reserved if self.must_queue_read() => self.reader.queued = QueuedRead::InLine,
+            Memory::Reserved if self.must_queue_read() => self.read_state.queued = QueuedRead::InLine,
             Memory::Reserved => self.start_read(range, credit, &need)?,
             // Later messages must not keep the memory that the next ones need. On the turn of a queued read, consumers may
             // have returned the next ones.
             Memory::Requested(_) if need.can_evict && !self.has_next() => {
-                let bytes =
-                    reading::bytes_to_evict(&self.options, self.reader.largest_bytes(), range.max_messages);
+                let bytes = reading::bytes_to_evict(
+                    self.max_page_bytes(),
+                    self.read_state.largest_bytes(),
+                    range.max_messages,
+                );
                 let freed = self.evict_newest(bytes, 0);
                 self.account.uncharge_to_reserved(freed);
             }
@@ -121,11 +124,11 @@ impl<S: Store> Cursor<S> {
             credit: credit as u64,
             range_sequences: range.sequences(),
             range_max_messages: range.max_messages,
-            max_retry_messages: self.reader.max_retry_messages(),
-            largest_bytes: self.reader.largest_bytes(),
+            max_retry_messages: self.read_state.max_retry_messages(),
+            largest_bytes: self.read_state.largest_bytes(),
             queue_free_bytes: reading::queue_free_bytes(usage.used(), usage.limit(), need.can_free_bytes()),
             is_in_group: self.account.is_in_group(),
-            has_quota: self.options.page_bytes < self.full_page_bytes,
+            quota_bytes: self.quota_bytes,
         };
         let are_parents_below = |percent| self.account.parents().all(|(usage, _)| usage.is_below(percent));
         let plan = reading::plan_page(&self.options, &facts, are_parents_below);
@@ -171,13 +174,13 @@ impl<S: Store> Cursor<S> {
         reserve(&mut page, read.max_messages())?;
         page.resize(read.max_messages(), Message::default());
 
-        self.reader.begin_read(&self.heap)?;
+        self.read_state.begin_read(&self.heap)?;
         if read.kind() == ReadKind::Backlog {
             self.ledger.begin_read(read.fetch().first, &self.backlog);
         }
         let count = self.store.fetch(read.fetch(), &mut page).map_err(Error::Store);
         if count == Ok(FETCH_STARTED) {
-            self.reader.keep(read);
+            self.read_state.keep(read);
             return Ok(());
         }
         page.truncate(count.unwrap_or(0));
@@ -191,7 +194,7 @@ impl<S: Store> Cursor<S> {
 
     /// The store has finished a read in the background.
     pub(super) fn finish_background_read(&mut self, page: Result<&[Message]>) -> Result<()> {
-        let read = self.reader.take_read()?;
+        let read = self.read_state.take_read()?;
         Ok(self.finish_taken_read(read, page))
     }
 
@@ -205,7 +208,7 @@ impl<S: Store> Cursor<S> {
         if let Err(error) = result
             && !is_stale
         {
-            self.reader.keep_failure(error);
+            self.read_state.keep_failure(error);
         }
         if self.consumers.have_left() {
             self.evict_after_departure();
@@ -237,7 +240,7 @@ impl<S: Store> Cursor<S> {
 
     /// Returns the cause of a successful read, after its page has been cached.
     fn diagnose(&mut self, read: &Read, arrival: &Arrival<'_>) -> ReadCause {
-        let full = FullPage { messages: self.options.page_messages, bytes: self.full_page_bytes };
+        let full = FullPage { messages: self.options.page_messages, bytes: self.options.page_bytes };
         let cause = self.diagnosis.diagnose(read.bounds(), arrival, full);
         self.backlog.lacked_memory_to_cache &= cause == read.bounds().end_of_range;
         if let Some(deleted) = read.deleted() {
@@ -249,7 +252,7 @@ impl<S: Store> Cursor<S> {
     }
 
     pub(super) fn note_outcome(&mut self, outcome: Outcome, cause: ReadCause) {
-        self.reader.note_outcome(outcome, cause);
+        self.read_state.note_outcome(outcome, cause);
         self.diagnosis.last_cause = Some(cause);
     }
 
@@ -318,7 +321,7 @@ impl<S: Store> Cursor<S> {
             first_left_out.and(payment.err())
         };
         let refused = if fit.messages == 0 && is_next_read { first_left_out } else { None };
-        self.reader.note_page(page, refused);
+        self.read_state.note_page(page, refused);
         messages.truncate(fit.messages);
 
         // The read has dealt with all sequences before this one. An empty page says that the range has no messages.
@@ -347,9 +350,9 @@ impl<S: Store> Cursor<S> {
         }
         self.trim_withdrawn();
         if self.backlog.is_empty() {
-            self.reader.note_empty_backlog(messages.len());
+            self.read_state.note_empty_backlog(messages.len());
         }
-        self.reader.note_read_of_backlog(end > last);
+        self.read_state.note_read_of_backlog(end > last);
         if self.account.is_in_group() && self.has_read_all_committed(read, end) {
             self.backlog.note_read_all_committed();
         }

@@ -32,17 +32,17 @@ impl<S: Store> Cursor<S> {
     /// Returns the page that a read-ahead would fetch, or `None` if no read can start or no message size is known.
     pub(crate) fn next_page(&self) -> Option<NextPage> {
         let NextRange::Readable(range) = self.next_range() else { return None };
-        let message_bytes = self.reader.largest_bytes()?.max(1);
+        let message_bytes = self.read_state.largest_bytes()?.max(1);
         let messages = self.options.page_messages as u64;
-        let max_bytes = message_bytes.saturating_mul(messages).min(self.full_page_bytes);
+        let max_bytes = message_bytes.saturating_mul(messages).min(self.options.page_bytes);
         Some(NextPage {
             messages,
             bytes: max_bytes.max(message_bytes),
             max_range_bytes: range.sequences().min(range.max_messages).saturating_mul(message_bytes),
-            follows_end: self.reader.has_reached_end(),
-            follows_setback: self.reader.has_failed()
-                || self.reader.max_retry_messages() < self.options.page_messages
-                || self.reader.refused().is_some(),
+            follows_end: self.read_state.has_reached_end(),
+            follows_setback: self.read_state.has_failed()
+                || self.read_state.max_retry_messages() < self.options.page_messages
+                || self.read_state.refused().is_some(),
             range,
             max_bytes,
         })
@@ -64,14 +64,14 @@ impl<S: Store> Cursor<S> {
                 return;
             }
             let messages = Bound::full_page(page.messages.min(page.range.sequences()));
-            let reads_before = cursor.reader.totals().reads;
+            let reads_before = cursor.read_state.totals().reads;
             let read =
                 cursor.new_read(page.range, messages, Bound::full_page(page.max_bytes)).ahead(spare_bytes);
             // Keep only the error of an actual read. An allocation failure before the store was called is ignored.
             if let Err(error) = cursor.ask_store(read, cursor.account.reserved())
-                && cursor.reader.totals().reads > reads_before
+                && cursor.read_state.totals().reads > reads_before
             {
-                cursor.reader.keep_failure(error);
+                cursor.read_state.keep_failure(error);
             }
         });
     }

@@ -34,43 +34,43 @@ impl<S: Store> Cursor<S> {
     /// Whether a read is in progress that counts against the read limit, which a retry of a failed read does not.
     #[inline]
     pub(crate) fn is_reading_first_attempt(&self) -> bool {
-        self.reader.is_reading() && !self.reader.is_retry() && !self.holds_page()
+        self.read_state.is_reading() && !self.read_state.is_retry() && !self.holds_page()
     }
 
     #[inline]
     pub(crate) fn has_queued_read(&self) -> bool {
-        self.reader.queued == QueuedRead::InLine
+        self.read_state.queued == QueuedRead::InLine
     }
 
     /// Sets whether the next pull that has to read may start its read, or must queue it at the read limit.
     #[inline]
     pub(crate) fn set_read_gate(&mut self, gate: ReadGate) {
-        self.reader.gate = gate;
+        self.read_state.gate = gate;
     }
 
     /// Sets whether the queue returns to whole pages as soon as a store outage is over (`reading::ends_outage`).
     #[inline]
     pub(crate) fn set_detects_outages(&mut self, detects_outages: bool) {
-        self.reader.detects_outages = detects_outages;
+        self.read_state.detects_outages = detects_outages;
     }
 
     /// Begins a queued read's turn at the store. The group may then evict, but must call `read_on_turn` before
     /// returning.
     pub(crate) fn begin_turn(&mut self) {
-        self.reader.queued = QueuedRead::OnTurn;
+        self.read_state.queued = QueuedRead::OnTurn;
     }
 
     /// Starts the queued read as a pull of `credit` messages would, but delivers nothing. A pull that is still waiting
     /// is woken up if it can continue now, and otherwise waits for the read or for memory.
     pub(crate) fn read_on_turn(&mut self, credit: usize) {
         self.call(Notify::IfReady, |cursor| {
-            (cursor.reader.queued, cursor.reader.gate) = (QueuedRead::None, ReadGate::Open);
+            (cursor.read_state.queued, cursor.read_state.gate) = (QueuedRead::None, ReadGate::Open);
             // If the store panics, wake this queue's pull, because the broker cannot tell which queue it has to retry.
             if let Err(panic) = catch_unwind(AssertUnwindSafe(|| cursor.load_next(credit))) {
                 cursor.end_wait();
                 resume_unwind(panic);
             }
-            if cursor.consumers.have_left() && !cursor.reader.is_reading() {
+            if cursor.consumers.have_left() && !cursor.read_state.is_reading() {
                 cursor.evict_after_departure();
             }
         });
@@ -81,16 +81,16 @@ impl<S: Store> Cursor<S> {
     /// read.
     fn load_next(&mut self, credit: usize) {
         loop {
-            let reads_before = self.reader.totals().reads;
+            let reads_before = self.read_state.totals().reads;
             match self.load(credit) {
                 Ok(Step::Made) if !self.has_next() => {}
-                Err(error) if self.reader.totals().reads > reads_before => {
-                    return self.reader.keep_failure(error);
+                Err(error) if self.read_state.totals().reads > reads_before => {
+                    return self.read_state.keep_failure(error);
                 }
                 // The error occurred before the store was called, so there may be no memory to save it, and the next
                 // pull has to reproduce it. That pull must bypass the read limit as a retry, because two such queues
                 // would otherwise keep lining up behind each other without ever reporting their errors.
-                Err(_) => return self.reader.note_failed_turn(),
+                Err(_) => return self.read_state.note_failed_turn(),
                 Ok(_) => return,
             }
         }
@@ -101,7 +101,7 @@ impl<S: Store> Cursor<S> {
 impl<S: Store> Cursor<S> {
     #[inline]
     pub(super) fn must_queue_read(&self) -> bool {
-        self.reader.gate != ReadGate::Open && !self.reader.is_retry()
+        self.read_state.gate != ReadGate::Open && !self.read_state.is_retry()
     }
 
     /// Queues the read at the group's read limit without reserving memory, and returns true. Returns false if the queue
@@ -109,12 +109,12 @@ impl<S: Store> Cursor<S> {
     /// store, or it is already waiting for a parent's memory, and would lose its place in that line.
     #[cold]
     pub(super) fn try_queue_read_without_memory(&mut self) -> bool {
-        if self.reader.gate == ReadGate::ClosedAfterGrant || !self.does_own_limit_allow_read() {
+        if self.read_state.gate == ReadGate::ClosedAfterGrant || !self.does_own_limit_allow_read() {
             return false;
         }
         self.waiter.end_all_requests(&mut self.account);
         self.release_or_abandon_reserved();
-        self.reader.queued = QueuedRead::InLine;
+        self.read_state.queued = QueuedRead::InLine;
         true
     }
 
@@ -122,7 +122,7 @@ impl<S: Store> Cursor<S> {
     /// when the consumers leave, as a waiting pull does without a read limit. A held page needs none if it is empty.
     #[inline]
     pub(super) fn has_read_for_reserved(&self) -> bool {
-        self.reader.is_reading() && self.reader.held_page().is_none_or(|page| !page.is_empty())
-            || self.reader.is_queued() && !self.consumers.have_left()
+        self.read_state.is_reading() && self.read_state.held_page().is_none_or(|page| !page.is_empty())
+            || self.read_state.is_queued() && !self.consumers.have_left()
     }
 }

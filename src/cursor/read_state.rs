@@ -1,7 +1,7 @@
 //! Tracks the cursor's store read, of which at most one is in progress, and the estimates for sizing the next one.
 //!
 //! The broker can delete messages while the store is reading them, so a read records those deletions and filters them
-//! out of its page. A page's memory is reserved before its size is known, so the reader also estimates that size from
+//! out of its page. A page's memory is reserved before its size is known, so this file also estimates that size from
 //! recent messages.
 
 use super::messages::backlog::Position;
@@ -389,7 +389,7 @@ impl ReadState {
         }
     }
 
-    /// Frees the reader's allocation, unless a read is in progress or its failure has yet to be reported.
+    /// Frees the allocated state, unless a read is in progress or its failure has yet to be reported.
     pub fn trim(&mut self) {
         self.activity.take_if_empty();
     }

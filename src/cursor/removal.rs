@@ -29,9 +29,9 @@ impl<S: Store> Cursor<S> {
                 self.ledger.note_possible_explanation(sequence);
             }
         }
-        self.reader.note_deleted(sequence);
+        self.read_state.note_deleted(sequence);
         self.diagnosis.note_deleted(sequence, &self.backlog);
-        if self.reader.refused().is_some_and(|refused| refused.sequence.get() == sequence) {
+        if self.read_state.refused().is_some_and(|refused| refused.sequence.get() == sequence) {
             self.forget_sizes();
         }
         // The ledger has already dealt with a withdrawn message, such as one that is first removed and then aborted.
@@ -54,7 +54,7 @@ impl<S: Store> Cursor<S> {
 
     /// The messages are gone for which the requests were made.
     pub(super) fn forget_sizes(&mut self) {
-        self.reader.forget_sizes();
+        self.read_state.forget_sizes();
         self.stop_wanting_memory();
     }
 }

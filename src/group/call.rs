@@ -91,7 +91,7 @@ impl<S: Store> Group<S> {
         if end == slots {
             self.checks.next_slot = 0;
             self.index.check_invariants(self.queues.iter());
-            self.read_line.check_invariants(self.queues.iter(), self.index.counters());
+            self.read_limit.check_invariants(self.queues.iter(), self.index.counters());
         }
     }
 

@@ -32,12 +32,12 @@ impl<S: Store> Group<S> {
         queue.note_use(&mut self.timer, &mut self.index);
         let mut before_read = None;
         if queue.cursor.has_to_read() {
-            if self.read_line.take_unserved_turn(id.slot(), self.index.counters()) {
+            if self.read_limit.take_unserved_turn(id.slot(), self.index.counters()) {
                 self.start_queued_read(id.slot(), max);
             }
             self.size_page(id.slot(), max);
             queue = self.queues.get_mut(id)?;
-            queue.cursor.set_read_gate(self.read_line.gate_for(queue));
+            queue.cursor.set_read_gate(self.read_limit.gate_for(queue));
             before_read = Some(queue.watch_reads());
         }
 
@@ -58,9 +58,9 @@ impl<S: Store> Group<S> {
         };
         if let Some(before) = before_read {
             if queue.has_read_since(before) {
-                self.read_line.count_reads(queue, before, self.index.counters(), &mut self.timer);
+                self.read_limit.count_reads(queue, before, self.index.counters(), &mut self.timer);
             }
-            self.read_line.note_pull(queue, max, self.index.counters());
+            self.read_limit.note_pull(queue, max, self.index.counters());
             queue.cursor.release_abandoned();
         }
         queue.post_if_ready(&self.inbox);
@@ -75,7 +75,7 @@ impl<S: Store> Group<S> {
     /// other limits.
     #[inline(never)]
     pub(super) fn size_page(&mut self, slot: Slot, credit: usize) {
-        self.read_line.follow_parents(&self.parents);
+        self.read_limit.follow_parents(&self.parents);
         // Update the index first, so that the queue has its claim, and is not evicted as a queue without consumers.
         let Some(queue) = self.queues.at(slot) else { return };
         if queue.cursor.accepts_quota() {
@@ -84,14 +84,14 @@ impl<S: Store> Group<S> {
         queue.note_window(credit);
         queue.has_read_ahead = false;
         queue.cursor.set_may_hold(self.timer.now() > 0);
-        queue.cursor.set_detects_outages(self.read_line.has_limit());
+        queue.cursor.set_detects_outages(self.read_limit.has_limit());
         self.index.update(queue);
 
         self.evict_above_threshold();
         self.ask_other_groups();
         if self.queues.at(slot).is_some_and(|queue| queue.cursor.accepts_quota()) {
             let base_quota = self.base_quota();
-            let page_share = self.read_line.page_share();
+            let page_share = self.read_limit.page_share();
             let Some(queue) = self.queues.at(slot) else { return };
             queue.limit_page(quotas::page_bytes(queue.weight.quota(base_quota), &self.parents), page_share);
         }
@@ -107,7 +107,7 @@ impl<S: Store> Group<S> {
     /// Handles the events in the inbox up to the first ready queue.
     #[inline(always)]
     pub(super) fn take_ready(&mut self) -> Option<QueueId> {
-        if self.read_line.is_turn_due() {
+        if self.read_limit.is_turn_due() {
             self.start_queued_reads();
         }
         let mut steps = 0;
@@ -167,7 +167,7 @@ impl<S: Store> Group<S> {
                 self.handle_deadline(deadline, slot);
             }
         }
-        self.read_line.tick();
+        self.read_limit.tick();
         self.sweep_kept_bodies();
         self.evict_for_reservations_in_tick();
         self.pause_read_ahead_for_producers();

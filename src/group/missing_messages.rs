@@ -65,7 +65,7 @@ impl<S: Store> Group<S> {
         let Some(queue) = self.queues.at(slot).filter(|queue| queue.cursor.holds_page()) else { return };
         let before = queue.watch_reads();
         queue.cursor.review_held_page(has_waited);
-        self.read_line.count_reads(queue, before, self.index.counters(), &mut self.timer);
+        self.read_limit.count_reads(queue, before, self.index.counters(), &mut self.timer);
         queue.clear_eviction_leftover();
         queue.post_if_ready(&self.inbox);
         if !queue.cursor.holds_page() {

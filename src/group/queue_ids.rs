@@ -52,15 +52,15 @@ impl QueueId {
 
 type Occupant<T> = (QueueId, Box<T, Heap>);
 
-pub(super) struct Slots<T> {
+pub(super) struct QueueTable<T> {
     slots: Vec<Option<Occupant<T>>, Heap>,
     /// It has room for all slots, so that a removal cannot fail.
     free: Vec<Slot, Heap>,
 }
 
-impl<T> Slots<T> {
-    pub fn new(heap: &Heap) -> Slots<T> {
-        Slots { slots: Vec::new_in(heap.clone()), free: Vec::new_in(heap.clone()) }
+impl<T> QueueTable<T> {
+    pub fn new(heap: &Heap) -> QueueTable<T> {
+        QueueTable { slots: Vec::new_in(heap.clone()), free: Vec::new_in(heap.clone()) }
     }
 
     /// How many there are, the free ones included.

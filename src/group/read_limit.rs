@@ -55,7 +55,7 @@ use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
 
-pub struct ReadLine {
+pub struct ReadLimit {
     /// 0 means no limit, or that the default limit does not apply now.
     max_reads: u64,
     /// `None` once the broker has set the limit.
@@ -96,7 +96,7 @@ impl<S: Store> Queue<S> {
         self.cursor.read_totals().reads > before.totals.reads
     }
 
-    /// Precedes each call that may start or end a read. Pass the result to `ReadLine::count_reads` afterwards.
+    /// Precedes each call that may start or end a read. Pass the result to `ReadLimit::count_reads` afterwards.
     #[inline]
     pub fn watch_reads(&mut self) -> ReadState {
         self.cursor.reset_cause_counts();
@@ -109,9 +109,9 @@ impl<S: Store> Queue<S> {
     }
 }
 
-impl ReadLine {
-    pub fn new(heap: &Heap) -> ReadLine {
-        ReadLine {
+impl ReadLimit {
+    pub fn new(heap: &Heap) -> ReadLimit {
+        ReadLimit {
             max_reads: 0,
             default_limit: Some(DefaultLimit::default()),
             running: 0,
@@ -334,8 +334,8 @@ impl<S: Store> Group<S> {
     /// It does not fail.
     pub fn set_max_reads(&mut self, max_reads: u64) -> Result<()> {
         self.call(super::Evictions::Forbidden, |group| {
-            group.read_line.default_limit = None;
-            Ok(group.read_line.max_reads = max_reads)
+            group.read_limit.default_limit = None;
+            Ok(group.read_limit.max_reads = max_reads)
         })
     }
 
@@ -343,7 +343,7 @@ impl<S: Store> Group<S> {
     #[inline(never)]
     pub(super) fn start_queued_reads(&mut self) {
         for _ in 0..MAX_STEPS_PER_CALL {
-            let Some((slot, credit)) = self.read_line.take_turn(self.index.counters()) else { return };
+            let Some((slot, credit)) = self.read_limit.take_turn(self.index.counters()) else { return };
             self.start_queued_read(slot, credit);
             // A store that answers at once takes no read slot. Its pages must be delivered before they fill the broker.
             if self.inbox.has_ready(slot) {
@@ -362,7 +362,7 @@ impl<S: Store> Group<S> {
         let Some(queue) = self.queues.at(slot) else { return };
         let before = queue.watch_reads();
         queue.read_on_turn(credit, window_before_turn);
-        self.read_line.count_reads(queue, before, self.index.counters(), &mut self.timer);
+        self.read_limit.count_reads(queue, before, self.index.counters(), &mut self.timer);
         self.index.update(queue);
     }
 }

@@ -188,7 +188,7 @@ impl Account {
         for (usage, (pool, turns)) in owner.tracker(Source::Free).path().zip(pools) {
             lowest = lowest.min(rule(PoolUsage {
                 parent: among_all(usage),
-                share_with_lent: self.among_sharers(usage).share(),
+                share_with_lent: self.among_sharers(usage).fair_share(),
                 pool_used: pool.used(),
                 fifo_half_used: turns.used(),
             }));

@@ -63,7 +63,7 @@
 use super::account::Account;
 use super::window_shrinking;
 use crate::cursor::consumers::Consumers;
-use crate::cursor::policy::borrowing::{self as rules, PageRoom, PoolGoal, PoolUsage, Shortfall};
+use crate::cursor::policy::borrowing::{self as policy, PageRoom, PoolGoal, PoolUsage, Shortfall};
 use crate::cursor::policy::reading::{self, Fit, Need};
 use crate::cursor::policy::thresholds::FREE_END_PERCENT;
 use crate::cursor::policy::{Demand, Parent};
@@ -89,12 +89,12 @@ pub(crate) fn reserve_minimum(account: &mut Account, need: &Need) -> Result<Atte
         return Ok(Attempt::Reserved);
     }
     let Some(parent) = account.strictest_parent() else { return Ok(Attempt::Reserved) };
-    let bytes = rules::min_read_bytes(parent, need);
+    let bytes = policy::min_read_bytes(parent, need);
     let queue = Demand { message_bytes: bytes, ..need.queue };
     let attempt = reserve_all(account, parent, &queue, bytes);
     if let Attempt::Refused(_) = attempt
         && need.has_hard_limit
-        && let Some(limit) = rules::exceeded_limit(parent, &queue, bytes)
+        && let Some(limit) = policy::exceeded_limit(parent, &queue, bytes)
     {
         return Err(full(limit as i64));
     }
@@ -127,7 +127,7 @@ pub(crate) fn reserve_page(
     }
 
     let room = room_for_borrowed_page(account, queue, consumers);
-    let allowed_bytes = bytes.min(rules::page_bytes(parent, queue, room, has_hard_limit));
+    let allowed_bytes = bytes.min(policy::page_bytes(parent, queue, room, has_hard_limit));
     let reserved_bytes = borrow_up_to(account, allowed_bytes);
 
     // If the pull gets less than it asked for, groups may reclaim lent shares, so record which caches use them.
@@ -144,7 +144,7 @@ pub(crate) fn reserve_page(
 fn reserve_free_bytes(account: &mut Account, bytes: u64) -> u64 {
     let mut from_free = bytes.saturating_sub(account.reserved().bytes());
     for (usage, parent) in account.parents() {
-        from_free = from_free.min(rules::free_page_bytes(parent, usage.used()));
+        from_free = from_free.min(policy::free_page_bytes(parent, usage.used()));
     }
     account.reserve_up_to(Source::Free, from_free, FREE_END_PERCENT);
     account.reserved().free
@@ -158,8 +158,8 @@ fn try_start_borrowing(account: &mut Account, parent: Parent, queue: &Demand, ha
     {
         return false;
     }
-    if rules::takes_late_turn(queue, account.reserved(), has_hard_limit) {
-        account.try_reserve(Source::Turn, rules::turn_goal(ONE_BYTE));
+    if policy::takes_late_turn(queue, account.reserved(), has_hard_limit) {
+        account.try_reserve(Source::Turn, policy::turn_goal(ONE_BYTE));
     }
     true
 }
@@ -170,10 +170,10 @@ fn room_for_borrowed_page(account: &Account, queue: &Demand, consumers: &Consume
     let borrowed_bytes = account.lowest_of_pools(|pool| {
         let of_others = PoolUsage {
             fifo_half_used: pool.fifo_half_used.saturating_sub(reserved.turn),
-            share_with_lent: account.lent_shares.share_for_page(pool, queue.held_bytes),
+            share_with_lent: account.lent_shares.share_for_page(pool, queue.in_flight_bytes),
             ..pool
         };
-        rules::borrowed_page_bytes(of_others, queue)
+        policy::borrowed_page_bytes(of_others, queue)
     });
     let kept_after_departure = consumers.may_leave_soon().then(|| bytes_kept_after_departure(account));
     PageRoom { borrowed_bytes, reserved, kept_after_departure }
@@ -191,7 +191,7 @@ fn borrow_up_to(account: &mut Account, bytes: u64) -> u64 {
 /// Whether the queue may borrow a page of `bytes` only because other queues lend their fair shares.
 fn needs_lent_shares(account: &Account, queue: &Demand, bytes: u64) -> bool {
     account.is_in_group()
-        && bytes > account.lowest_of_pools(|pool| rules::max_page_without_lent_shares(pool.parent, queue))
+        && bytes > account.lowest_of_pools(|pool| policy::max_page_without_lent_shares(pool.parent, queue))
 }
 
 /// Tries to reserve the bytes by which a fetched page exceeds its reserved bytes, and returns whether the whole page is
@@ -207,7 +207,7 @@ pub(crate) fn reserve_rest(account: &mut Account, need: &Need, page: &[Message])
         }
         // A queue that may use its overdraft gets its next message anyway, so try only free bytes. If many queues
         // borrowed for such single messages, nothing would be left for consumers that acknowledge in batches.
-        _ => account.try_reserve(Source::Free, rules::free_page_goal(bytes - account.reserved().bytes())),
+        _ => account.try_reserve(Source::Free, policy::free_page_goal(bytes - account.reserved().bytes())),
     }
 }
 
@@ -238,11 +238,11 @@ pub(crate) fn try_borrow_for_push(
     uncommitted_bytes: u64,
 ) -> bool {
     let Some(parent) = account.strictest_parent() else { return false };
-    let needs_lent_shares = !rules::may_borrow_to_cache(parent, queue);
+    let needs_lent_shares = !policy::may_borrow_to_cache(parent, queue);
     if needs_lent_shares
         && !account
             .strictest_with_lent_shares()
-            .is_some_and(|parent| rules::may_borrow_to_cache(parent, queue))
+            .is_some_and(|parent| policy::may_borrow_to_cache(parent, queue))
     {
         return false;
     }
@@ -281,7 +281,7 @@ pub(crate) fn excess_after_departure(account: &Account) -> u64 {
 
 /// Returns how many borrowed bytes a queue may keep when its consumers have left.
 fn bytes_kept_after_departure(account: &Account) -> u64 {
-    account.lowest_of_pools(|pool| rules::bytes_kept_after_departure(pool, account.debt_out_of_turn()))
+    account.lowest_of_pools(|pool| policy::bytes_kept_after_departure(pool, account.debt_out_of_turn()))
 }
 
 /// Tries to raise the reserved bytes to `bytes`, taking the whole difference from free bytes, or else from the pool.
@@ -291,12 +291,12 @@ fn reserve_all(account: &mut Account, parent: Parent, queue: &Demand, bytes: u64
     if missing == 0 {
         return Attempt::Reserved;
     }
-    let shortfall = Shortfall { missing, worthwhile: missing.max(rules::worthwhile_bytes(parent, queue)) };
-    let free = rules::free_goal(parent, bytes, shortfall);
+    let shortfall = Shortfall { missing, worthwhile: missing.max(policy::worthwhile_bytes(parent, queue)) };
+    let free = policy::free_goal(parent, bytes, shortfall);
     if account.try_reserve(Source::Free, free) {
         return Attempt::Reserved;
     }
-    if !rules::fits_pool(parent, shortfall) {
+    if !policy::fits_pool(parent, shortfall) {
         return Attempt::Refused(Goals { free: Some(free), pool: None, turn: None });
     }
     match try_borrow(account, parent, queue, shortfall) {
@@ -308,10 +308,10 @@ fn reserve_all(account: &mut Account, parent: Parent, queue: &Demand, bytes: u64
 /// Tries to reserve pool bytes: in the FIFO half if the queue has a turn or gets one at once, otherwise out of turn.
 #[inline(always)]
 fn try_borrow(account: &mut Account, parent: Parent, queue: &Demand, shortfall: Shortfall) -> Attempt {
-    let turn = rules::turn_goal(shortfall);
+    let turn = policy::turn_goal(shortfall);
     let may_ask = window_shrinking::may_ask_for_turn(account, parent);
     let has_turn = account.reserved().turn > 0 || may_ask && account.try_reserve(Source::Turn, turn);
-    let (pool, turn_to_wait_for) = match rules::pool_goal(parent, queue, shortfall, has_turn) {
+    let (pool, turn_to_wait_for) = match policy::pool_goal(parent, queue, shortfall, has_turn) {
         PoolGoal::Entitled(goal) => (goal, None),
         PoolGoal::OutOfTurn(goal) => (goal, may_ask.then_some(turn)),
     };

@@ -24,7 +24,7 @@ impl LentShares {
     /// flight would otherwise use the room that other queues need for their turns.
     pub fn share_for_page(&self, pool: PoolUsage, in_flight_bytes: u64) -> u64 {
         let unused = pool.share_with_lent.saturating_sub(in_flight_bytes.saturating_mul(FIFO_HALF_DIVISOR));
-        unused.min(self.max_page_bytes).max(pool.parent.share())
+        unused.min(self.max_page_bytes).max(pool.parent.fair_share())
     }
 
     pub fn note_borrowed_page(&mut self, bytes: u64) {

@@ -25,7 +25,7 @@ pub(crate) enum Memory {
 pub(crate) struct Waiter {
     /// The request at each source. `free` also serves for waiting until the queue's own usage has fallen.
     requests: PerSource<Option<Pending>>,
-    notifier: Shared<WakeUp>,
+    wake_up: Shared<WakeUp>,
     /// What the last pull waits for, if it returned nothing. The value remains after `on_ready`, until the next pull.
     reason: Option<Wait>,
 }
@@ -33,15 +33,15 @@ pub(crate) struct Waiter {
 /// Methods that begin and end a wait, and notify the broker.
 impl Waiter {
     pub fn new() -> Result<Waiter> {
-        // Use the default heap, because other threads may hold the notifier after the cursor's allocator is gone.
-        let notifier = Shared::new(WakeUp::default(), &Heap::default())?;
-        Ok(Waiter { requests: PerSource::default(), notifier, reason: None })
+        // Use the default heap, because other threads may hold the `WakeUp` after the cursor's allocator is gone.
+        let wake_up = Shared::new(WakeUp::default(), &Heap::default())?;
+        Ok(Waiter { requests: PerSource::default(), wake_up, reason: None })
     }
 
     /// Whether the last pull returned nothing, and `on_ready` has not been triggered since.
     #[inline]
     pub fn is_waiting(&self) -> bool {
-        self.notifier.is_waiting()
+        self.wake_up.is_waiting()
     }
 
     #[inline]
@@ -53,20 +53,20 @@ impl Waiter {
     #[cfg(all(feature = "capi", not(loom)))]
     #[inline]
     pub fn begin_c_call(&self) -> Option<crate::wake_up::CursorCall> {
-        self.is_waiting().then(|| crate::wake_up::CursorCall::begin(&self.notifier))
+        self.is_waiting().then(|| crate::wake_up::CursorCall::begin(&self.wake_up))
     }
 
     /// Whether the broker has set a wake-up callback, or holds a pending `ready` future.
     pub fn has_listener(&self) -> bool {
-        self.notifier.has_listener()
+        self.wake_up.has_listener()
     }
 
     pub fn set_callback(&self, callback: Option<Callback>) {
-        self.notifier.set_callback(callback);
+        self.wake_up.set_callback(callback);
     }
 
     pub fn future(&self) -> impl Future<Output = ()> + Send + use<> {
-        self.notifier.future()
+        self.wake_up.future()
     }
 
     /// Begins a wait, as the last step of a pull. Returns false if a request has already completed. That completion may
@@ -75,10 +75,10 @@ impl Waiter {
         // Set the waiting flag first, so that a thread that completes a request after the check below sees the flag and
         // invokes the callback. Both threads swap the flag with `AcqRel`, so if the other thread was first, this one
         // sees the outcome. If there is no callback or future, the other thread does not swap the flag. A later
-        // `on_ready` or `ready` then finds the outcome after taking the notifier's lock.
-        self.notifier.set_waiting(true);
+        // `on_ready` or `ready` then finds the outcome after taking the lock of the `WakeUp`.
+        self.wake_up.set_waiting(true);
         if self.has_outcome() {
-            self.notifier.set_waiting(false);
+            self.wake_up.set_waiting(false);
             return false;
         }
         self.reason = Some(reason);
@@ -90,21 +90,21 @@ impl Waiter {
     #[inline]
     pub fn end_for_pull(&mut self) -> bool {
         self.reason = None;
-        let was_waiting = self.notifier.is_waiting();
+        let was_waiting = self.wake_up.is_waiting();
         if was_waiting {
-            self.notifier.set_waiting(false);
+            self.wake_up.set_waiting(false);
         }
         was_waiting
     }
 
     /// Completes the pending `ready` futures without calling `on_ready`, for example after a pull that does not wait.
     pub fn complete_futures(&self) {
-        self.notifier.complete_futures();
+        self.wake_up.complete_futures();
     }
 
     /// Ends the wait, if there is one, with a call of `on_ready`.
     pub fn notify(&self) {
-        self.notifier.notify();
+        self.wake_up.notify();
     }
 
     /// Updates the reason for the wait, but only if the last pull returned nothing.
@@ -261,8 +261,8 @@ impl Waiter {
     #[inline(never)]
     fn make_request(&mut self, account: &Account, wait: Wait, source: Source, goal: Goal) -> Result<()> {
         let asker = Asker::Cursor { is_for_parent: wait == Wait::Parent && source == Source::Free };
-        let notifier = self.notifier.clone();
-        let request = Pending::new(account.tracker_to_ask(source), goal, asker, move || notifier.notify())?;
+        let wake_up = self.wake_up.clone();
+        let request = Pending::new(account.tracker_to_ask(source), goal, asker, move || wake_up.notify())?;
         self.requests[source] = Some(request);
         Ok(())
     }

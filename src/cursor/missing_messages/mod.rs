@@ -112,9 +112,9 @@ impl<S: Store> Cursor<S> {
         // An empty page is often a busy database's answer, and dropping it wastes no rows.
         let max_reviews = if page.is_empty() && !is_second_attempt { 1 } else { MAX_REVIEWS };
         let mut held = Vec::new_in(self.heap.clone());
-        if self.reader.may_hold && read.reviews < max_reviews && reserve(&mut held, page.len()).is_ok() {
+        if self.read_state.may_hold && read.reviews < max_reviews && reserve(&mut held, page.len()).is_ok() {
             held.extend_from_slice(page);
-            return Ok(self.reader.hold(read, held));
+            return Ok(self.read_state.hold(read, held));
         }
         self.discard_others(page, &[]);
         self.ledger.note_gap_to_read_again(read.kind());
@@ -126,8 +126,8 @@ impl<S: Store> Cursor<S> {
     pub(super) fn fail_when_due(&mut self, read: Read) -> Result<()> {
         match read.postponed_failure.filter(|_| self.ledger.is_page_lacking()) {
             None => Ok(self.end_read_without_rows()),
-            Some(_) if self.reader.may_hold && read.reviews < MAX_REVIEWS => {
-                Ok(self.reader.hold(read, Vec::new_in(self.heap.clone())))
+            Some(_) if self.read_state.may_hold && read.reviews < MAX_REVIEWS => {
+                Ok(self.read_state.hold(read, Vec::new_in(self.heap.clone())))
             }
             Some(error) => self.stop(error),
         }
@@ -148,12 +148,12 @@ impl<S: Store> Cursor<S> {
     /// Sets whether the queue may hold an incomplete page. Without ticks, nothing would end that.
     #[inline]
     pub(crate) fn set_may_hold(&mut self, may_hold: bool) {
-        self.reader.may_hold = may_hold;
+        self.read_state.may_hold = may_hold;
     }
 
     #[inline]
     pub(crate) fn holds_page(&self) -> bool {
-        self.reader.held_page().is_some()
+        self.read_state.held_page().is_some()
     }
 
     /// Whether the queue holds a page that the broker's calls may have made complete.
@@ -165,7 +165,7 @@ impl<S: Store> Cursor<S> {
     /// Checks a held page again, and then caches it, holds it further or drops it.
     pub(crate) fn review_held_page(&mut self, has_waited: bool) {
         self.call(Notify::IfReady, |cursor| {
-            if let Some((mut read, page)) = cursor.reader.take_held() {
+            if let Some((mut read, page)) = cursor.read_state.take_held() {
                 read.reviews += u8::from(has_waited);
                 cursor.finish_taken_read(read, Ok(&page));
             }
@@ -185,7 +185,7 @@ impl<S: Store> Cursor<S> {
         self.call(Notify::IfReady, |cursor| {
             if cursor.ledger.is_stopped() {
                 cursor.ledger.give_up_missing();
-                cursor.reader.invalidate();
+                cursor.read_state.invalidate();
             }
         });
     }

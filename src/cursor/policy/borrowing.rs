@@ -36,7 +36,7 @@ pub fn min_read_bytes(parent: Parent, need: &Need) -> u64 {
     let page = need.queue.page_bytes.min(parent.limit / MIN_READ_CAP_DIVISOR).max(1);
     if need.has_hard_limit {
         // The store returns its first message at any size, so a queue with a hard limit must reserve for a large one.
-        need.smallest_bytes.min(parent.budget()).max(page)
+        need.smallest_bytes.min(parent.reserve_pool()).max(page)
     } else {
         need.smallest_bytes.min(page).max(1)
     }
@@ -44,14 +44,14 @@ pub fn min_read_bytes(parent: Parent, need: &Need) -> u64 {
 
 /// Returns the smallest page size, in bytes, that justifies the cost of a store read.
 pub fn worthwhile_bytes(parent: Parent, queue: &Demand) -> u64 {
-    let part_of_in_flight = (queue.held_bytes / WORTHWHILE_READ_DIVISOR).min(queue.page_bytes);
+    let part_of_in_flight = (queue.in_flight_bytes / WORTHWHILE_READ_DIVISOR).min(queue.page_bytes);
     part_of_in_flight.max(queue.message_bytes).min(parent.limit / MIN_READ_CAP_DIVISOR).max(1)
 }
 
 /// Returns the parent's limit if a read must fail because `bytes` can never fit within it. A queue with messages in
 /// flight waits instead, because without a hard limit, it may use an overdraft once they are acknowledged.
 pub fn exceeded_limit(parent: Parent, queue: &Demand, bytes: u64) -> Option<u64> {
-    (bytes > parent.limit && queue.held_bytes == 0).then_some(parent.limit)
+    (bytes > parent.limit && queue.in_flight_bytes == 0).then_some(parent.limit)
 }
 
 /// The bytes that a queue still has to reserve for a read.
@@ -66,7 +66,7 @@ pub struct Shortfall {
 /// Returns the request for a parent's free bytes, for a read that needs `bytes` in total. Only a message that is too
 /// large for the FIFO half may use the last 5 % of the limit.
 pub fn free_goal(parent: Parent, bytes: u64, shortfall: Shortfall) -> Goal {
-    if bytes > parent.budget() / FIFO_HALF_DIVISOR {
+    if bytes > parent.reserve_pool() / FIFO_HALF_DIVISOR {
         Goal::Reserve(shortfall.missing as i64)
     } else {
         free_page_goal(shortfall.worthwhile)
@@ -83,7 +83,7 @@ pub fn free_page_bytes(parent: Parent, usage: u64) -> u64 {
 }
 
 pub fn fits_pool(parent: Parent, shortfall: Shortfall) -> bool {
-    shortfall.missing <= parent.budget()
+    shortfall.missing <= parent.reserve_pool()
 }
 
 /// Returns the request for a turn. Turns are granted in order, at any size, while the FIFO half has a byte left. The
@@ -93,7 +93,7 @@ pub fn turn_goal(shortfall: Shortfall) -> Goal {
 }
 
 pub fn fits_fifo_half(parent: Parent, debt: u64) -> bool {
-    debt < (parent.budget() / FIFO_HALF_DIVISOR).max(1)
+    debt < (parent.reserve_pool() / FIFO_HALF_DIVISOR).max(1)
 }
 
 /// A queue's request for bytes from the reserve pool.
@@ -106,17 +106,18 @@ pub enum PoolGoal {
 }
 
 pub fn pool_goal(parent: Parent, queue: &Demand, shortfall: Shortfall, has_turn: bool) -> PoolGoal {
-    if has_turn || queue.held_bytes == 0 {
+    if has_turn || queue.in_flight_bytes == 0 {
         return PoolGoal::Entitled(Goal::Reserve(shortfall.missing as i64));
     }
     // If even an unused pool is too small, a `start` of 0 % keeps the request from being granted: only a turn can help.
-    let start = percent_to_fit(unused_for_out_of_turn(parent, queue), parent.budget()).unwrap_or(0);
+    let start = percent_to_fit(unused_for_out_of_turn(parent, queue), parent.reserve_pool()).unwrap_or(0);
     PoolGoal::OutOfTurn(Goal::Page { bytes: shortfall.worthwhile as i64, start, end: 100 })
 }
 
 /// Returns how many bytes of the pool must be unused for a queue to borrow out of turn.
 fn unused_for_out_of_turn(parent: Parent, queue: &Demand) -> u64 {
-    queue.held_bytes.saturating_mul(parent.queues) / OUT_OF_TURN_DIVISOR + worthwhile_bytes(parent, queue)
+    queue.in_flight_bytes.saturating_mul(parent.queues) / OUT_OF_TURN_DIVISOR
+        + worthwhile_bytes(parent, queue)
 }
 
 /// Whether a queue that waits without a turn would certainly make the same requests again. `asked` is its pending
@@ -127,8 +128,8 @@ fn unused_for_out_of_turn(parent: Parent, queue: &Demand) -> u64 {
 pub fn keeps_goals(parent: Parent, queue: &Demand, asked: Goal) -> bool {
     let cap = queue.page_bytes.min(parent.limit / MIN_READ_CAP_DIVISOR);
     matches!(asked, Goal::Page { start: 0, .. })
-        && queue.held_bytes.saturating_mul(parent.queues) / OUT_OF_TURN_DIVISOR > parent.budget()
-        && queue.held_bytes / WORTHWHILE_READ_DIVISOR >= cap
+        && queue.in_flight_bytes.saturating_mul(parent.queues) / OUT_OF_TURN_DIVISOR > parent.reserve_pool()
+        && queue.in_flight_bytes / WORTHWHILE_READ_DIVISOR >= cap
 }
 
 /// Returns the reserved bytes that a queue must release before it waits for a parent.
@@ -142,7 +143,7 @@ pub fn surplus_before_wait(need: &Need, reserved: ReservedBytes, waits_for_pool:
     if !need.has_hard_limit || need.can_evict {
         return ReservedBytes::default();
     }
-    let needs_turn = waits_for_pool && need.queue.held_bytes > 0;
+    let needs_turn = waits_for_pool && need.queue.in_flight_bytes > 0;
     if needs_turn { ReservedBytes { turn: 0, ..reserved } } else { reserved }
 }
 
@@ -150,7 +151,7 @@ pub fn surplus_before_wait(need: &Need, reserved: ReservedBytes, waits_for_pool:
 /// for the pool without a turn. If its large messages then counted as borrowed out of turn, they would use up the part
 /// of the pool that queues without consumers may keep, and polling consumers would need a read per message.
 pub fn takes_late_turn(queue: &Demand, reserved: ReservedBytes, has_hard_limit: bool) -> bool {
-    has_hard_limit && queue.held_bytes == 0 && reserved.turn == 0
+    has_hard_limit && queue.in_flight_bytes == 0 && reserved.turn == 0
 }
 
 /// Returns how many bytes one parent's pool offers for a page. `pool.fifo_half_used` must exclude the queue's own turn.
@@ -170,21 +171,21 @@ pub fn takes_late_turn(queue: &Demand, reserved: ReservedBytes, has_hard_limit: 
 /// turn. [`page_bytes`] determines the final size of the page.
 pub fn borrowed_page_bytes(pool: PoolUsage, queue: &Demand) -> u64 {
     let parent = pool.parent;
-    let left_in_fifo_half = (parent.budget() / FIFO_HALF_DIVISOR).saturating_sub(pool.fifo_half_used);
+    let left_in_fifo_half = (parent.reserve_pool() / FIFO_HALF_DIVISOR).saturating_sub(pool.fifo_half_used);
     let on_turn = queue.wanted_bytes.unwrap_or(0).max(pool.share_with_lent).min(left_in_fifo_half);
 
-    let unused = parent.budget().saturating_sub(pool.pool_used);
+    let unused = parent.reserve_pool().saturating_sub(pool.pool_used);
     let mut out_of_turn = 0;
     if unused >= unused_for_out_of_turn(parent, queue) {
         let concurrent_reads = parent.queues.div_ceil(QUEUES_PER_CONCURRENT_READ).max(MIN_CONCURRENT_READS);
-        out_of_turn = (unused / concurrent_reads).min(parent.share());
+        out_of_turn = (unused / concurrent_reads).min(parent.fair_share());
     }
     on_turn.max(out_of_turn).max(worthwhile_bytes(parent, queue))
 }
 
 /// Returns an upper bound on the result of [`borrowed_page_bytes`] when no queue lends its fair share.
 pub fn max_page_without_lent_shares(parent: Parent, queue: &Demand) -> u64 {
-    queue.wanted_bytes.unwrap_or(0).max(parent.share()).max(worthwhile_bytes(parent, queue))
+    queue.wanted_bytes.unwrap_or(0).max(parent.fair_share()).max(worthwhile_bytes(parent, queue))
 }
 
 /// The memory that is available for a page that does not fit into the parents' free bytes.
@@ -204,7 +205,7 @@ pub fn page_bytes(parent: Parent, queue: &Demand, room: PageRoom, has_hard_limit
     // However little the pool offers, a page may use the bytes that are already reserved for it. With a hard limit,
     // only a fraction of them is guaranteed, because most of the reservation only guards against a large first message.
     let least = if has_hard_limit {
-        parent.share().min(room.reserved.pool / HARD_LIMIT_PAGE_DIVISOR)
+        parent.fair_share().min(room.reserved.pool / HARD_LIMIT_PAGE_DIVISOR)
     } else {
         room.reserved.bytes()
     };
@@ -242,11 +243,11 @@ pub fn bytes_kept_after_departure(pool: PoolUsage, own_out_of_turn: u64) -> u64 
 /// Returns [`KEPT_POOL_PERCENT`] of the pool, minus the bytes that other queues have borrowed out of turn.
 pub fn pool_bytes_left_to_keep(pool: PoolUsage, own_out_of_turn: u64) -> u64 {
     let others_out_of_turn = pool.pool_used.saturating_sub(pool.fifo_half_used + own_out_of_turn);
-    bytes_below(others_out_of_turn, pool.parent.budget(), KEPT_POOL_PERCENT)
+    bytes_below(others_out_of_turn, pool.parent.reserve_pool(), KEPT_POOL_PERCENT)
 }
 
 /// Whether a queue may borrow to cache a new message, because its consumers keep up and would soon read it back.
 pub fn may_borrow_to_cache(parent: Parent, queue: &Demand) -> bool {
-    let keeps_up = queue.cached_bytes + queue.message_bytes <= parent.share() / KEEPING_UP_DIVISOR;
+    let keeps_up = queue.cached_bytes + queue.message_bytes <= parent.fair_share() / KEEPING_UP_DIVISOR;
     keeps_up && queue.message_bytes <= queue.page_bytes
 }

@@ -6,7 +6,7 @@
 //! 1. Is the queue [caching at all](is_caching)? Mainly, it must be below its high-water mark, and have no backlog or
 //!    have caught up with it.
 //! 2. Is every parent below its [threshold](parent_threshold), which is higher for consumers that keep up? If not, a
-//!    queue with consumers tries to borrow, as far as `lending::may_borrow_to_cache` allows.
+//!    queue with consumers tries to borrow, as far as `policy::borrowing::may_borrow_to_cache` allows.
 //! 3. With `push_reserved` only: [is the message cached](may_exceed_thresholds) although the answer to 1 or 2 is no? If
 //!    its write is uncommitted, this is decided again at the commit.
 
@@ -108,7 +108,7 @@ pub fn is_only_tail(options: &Options, later_messages: u64, uncommitted: u64) ->
 pub fn parent_threshold(parent: Parent, queue: &Demand, payment: Payment) -> u32 {
     match payment {
         Payment::Due => threshold_by_lag(parent, queue, FREE_START_PERCENT, FREE_START_PERCENT),
-        Payment::Reserved => parent.cache_mark(queue),
+        Payment::Reserved => parent.caching_threshold(queue),
     }
 }
 
@@ -150,7 +150,7 @@ pub fn may_exceed_thresholds(
     if options.bypass_cache || undelivered > MESSAGES_PER_UNCOMMITTED_WRITE * uncommitted {
         return false;
     }
-    let has_unoccupied_consumers = queue.has_consumers && queue.held_bytes == 0;
+    let has_unoccupied_consumers = queue.has_consumers && queue.in_flight_bytes == 0;
     write == Write::Uncommitted || has_unoccupied_consumers
 }
 
@@ -162,10 +162,10 @@ pub fn queue_keeps_committed(options: &Options, committed_bytes: u64, limit: u64
 
 /// Whether a parent lets a message that `push_reserved` cached beyond the thresholds stay cached after its commit.
 pub fn parent_keeps_committed(parent: Parent, committed_bytes: u64, queue: &Demand) -> bool {
-    let is_below_threshold = bytes_below(committed_bytes, parent.limit, parent.cache_mark(queue)) > 0;
-    is_below_threshold || is_at_most_behind(queue, parent.share() / KEEPING_UP_DIVISOR)
+    let is_below_threshold = bytes_below(committed_bytes, parent.limit, parent.caching_threshold(queue)) > 0;
+    is_below_threshold || is_at_most_behind(queue, parent.fair_share() / KEEPING_UP_DIVISOR)
 }
 
 fn is_at_most_behind(queue: &Demand, bytes: u64) -> bool {
-    queue.has_consumers && queue.held_bytes + queue.cached_bytes <= bytes
+    queue.has_consumers && queue.in_flight_bytes + queue.cached_bytes <= bytes
 }

@@ -30,7 +30,7 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Reclaims lent shares, including what queues have kept after their consumers left. `rules::kept_after_reclaim`
+    /// Reclaims lent shares, including what queues have kept after their consumers left. `policy::kept_after_reclaim`
     /// says what stays. Short pages trigger this too, because a queue with nothing in flight gets one instead of
     /// waiting, unless it has a hard limit.
     pub(in crate::group) fn reclaim_lent_shares(&mut self) {

@@ -11,7 +11,7 @@ fn message(sequence: u64) -> Message {
 #[test]
 fn random_operations_neither_lose_nor_reorder_cached_and_in_flight_messages() {
     let (mut entries, mut random) = (Entries::new(&Heap::default()), Random::new(7));
-    let (mut cached, mut held) = (BTreeSet::new(), BTreeSet::new());
+    let (mut cached, mut in_flight) = (BTreeSet::new(), BTreeSet::new());
     // `last` is the newest sequence number, and `gap` is a range before it that `insert_page` has yet to fill.
     let (mut last, mut gap) = (0, 0..0);
     for step in 0..sampled(400_000) {
@@ -28,12 +28,12 @@ fn random_operations_neither_lose_nor_reorder_cached_and_in_flight_messages() {
                 );
                 assert_eq!(
                     entries.last_before(at, InFlight),
-                    held.range(..at).next_back().copied().map(message)
+                    in_flight.range(..at).next_back().copied().map(message)
                 );
             }
             // Deliver all cached messages, and then skip a range of sequence numbers for later pages to fill.
             1..20 if gap.is_empty() => {
-                held.append(&mut cached);
+                in_flight.append(&mut cached);
                 while entries.take(u64::MAX).is_some() {}
                 gap = last + 1..last + 1 + number % 300;
                 last = gap.end;
@@ -57,11 +57,11 @@ fn random_operations_neither_lose_nor_reorder_cached_and_in_flight_messages() {
             40..700 => {
                 let end = if gap.is_empty() { u64::MAX } else { gap.start };
                 let first = cached.first().copied().filter(|first| *first < end);
-                held.extend(first.and_then(|first| cached.take(&first)));
+                in_flight.extend(first.and_then(|first| cached.take(&first)));
                 assert_eq!(entries.take(end), first.map(message));
             }
             700..720 => {
-                let item = held.take(&pick(&held));
+                let item = in_flight.take(&pick(&in_flight));
                 cached.extend(item);
                 assert_eq!(
                     entries.set_state(item.unwrap_or(0), InFlight, Cached).copied(),
@@ -74,14 +74,14 @@ fn random_operations_neither_lose_nor_reorder_cached_and_in_flight_messages() {
                 assert_eq!(entries.remove(item, Cached), cached.take(&item).map(message));
             }
             _ => {
-                let item = pick(&held);
+                let item = pick(&in_flight);
                 assert_eq!(entries.remove(item, Cached), None);
-                assert_eq!(entries.remove(item, InFlight), held.take(&item).map(message));
+                assert_eq!(entries.remove(item, InFlight), in_flight.take(&item).map(message));
             }
         }
         assert_eq!(entries.front().map(|item| &item.sequence), cached.first());
         assert_eq!(entries.contains(number % (last + 1), Cached), cached.contains(&(number % (last + 1))));
-        assert_eq!((entries.len(Cached), entries.len(InFlight)), (cached.len(), held.len()));
+        assert_eq!((entries.len(Cached), entries.len(InFlight)), (cached.len(), in_flight.len()));
     }
 }
 

@@ -8,7 +8,7 @@ use crate::usage::{Goal, ReservedBytes};
 const SMALL: Shortfall = Shortfall { missing: 10, worthwhile: 50 };
 
 fn pool(pool_used: u64, fifo_half_used: u64) -> PoolUsage {
-    PoolUsage { parent: PARENT, share_with_lent: PARENT.share(), pool_used, fifo_half_used }
+    PoolUsage { parent: PARENT, share_with_lent: PARENT.fair_share(), pool_used, fifo_half_used }
 }
 
 /// This test fails if `FREE_END_PERCENT` changes.
@@ -136,9 +136,9 @@ fn borrowed_page_bytes_matches_the_example_in_its_documentation() {
     let messages = |pool_used, in_flight: u64, wanted: u64| {
         let parent = Parent::new(100 * MIB, 100);
         let pool =
-            PoolUsage { parent, share_with_lent: parent.share(), pool_used, fifo_half_used: pool_used };
+            PoolUsage { parent, share_with_lent: parent.fair_share(), pool_used, fifo_half_used: pool_used };
         let queue = Demand {
-            held_bytes: in_flight * MESSAGE,
+            in_flight_bytes: in_flight * MESSAGE,
             wanted_bytes: Some(wanted * MESSAGE),
             ..Demand::default()
         };
@@ -154,24 +154,30 @@ fn a_waiting_queue_never_keeps_outdated_requests_for_memory() {
     let queue_counts = [1, 3, 10, 1_000];
     let mut kept = 0;
     for (page_bytes, missing) in [(10, 1), (500, 1), (500, 700), (1 << 20, 1), (1 << 20, 6_000)] {
-        let queue =
-            |held_bytes| Demand { held_bytes, page_bytes, message_bytes: missing, ..Demand::default() };
-        let goals = |parent, held_bytes| {
-            let worthwhile = missing.max(worthwhile_bytes(parent, &queue(held_bytes)));
+        let queue = |in_flight_bytes| Demand {
+            in_flight_bytes,
+            page_bytes,
+            message_bytes: missing,
+            ..Demand::default()
+        };
+        let goals = |parent, in_flight_bytes| {
+            let worthwhile = missing.max(worthwhile_bytes(parent, &queue(in_flight_bytes)));
             let shortfall = Shortfall { missing, worthwhile };
-            let pool = pool_goal(parent, &queue(held_bytes), shortfall, false);
+            let pool = pool_goal(parent, &queue(in_flight_bytes), shortfall, false);
             (free_goal(parent, missing, shortfall), pool, turn_goal(shortfall))
         };
         for (queues_before, queues) in queue_counts.into_iter().flat_map(|a| queue_counts.map(|b| (a, b))) {
             let parent = Parent::new(100_000, queues);
-            for (held, acknowledged) in (0..30_000).step_by(7).flat_map(|held| [(held, 1), (held, 5_000)]) {
-                let before = goals(Parent::new(100_000, queues_before), held + acknowledged);
+            for (in_flight, acknowledged) in
+                (0..30_000).step_by(7).flat_map(|in_flight| [(in_flight, 1), (in_flight, 5_000)])
+            {
+                let before = goals(Parent::new(100_000, queues_before), in_flight + acknowledged);
                 let (PoolGoal::OutOfTurn(asked) | PoolGoal::Entitled(asked)) = before.1;
-                if keeps_goals(parent, &queue(held), asked) {
+                if keeps_goals(parent, &queue(in_flight), asked) {
                     assert_eq!(
-                        goals(parent, held),
+                        goals(parent, in_flight),
                         before,
-                        "the requests must be unchanged with {held} bytes in flight and {queues} queues"
+                        "the requests must be unchanged with {in_flight} bytes in flight and {queues} queues"
                     );
                     kept += 1;
                 }

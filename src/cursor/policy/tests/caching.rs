@@ -98,8 +98,8 @@ fn the_caching_threshold_falls_for_absent_or_lagging_consumers_and_for_large_mes
         (true, 4_999, 10, 90),
         (true, 5_000, 10, 70),
     ];
-    for row @ (has_consumers, cached_bytes, message_bytes, mark) in rows {
+    for row @ (has_consumers, cached_bytes, message_bytes, threshold) in rows {
         let queue = Demand { has_consumers, cached_bytes, message_bytes, ..queue() };
-        assert_eq!(PARENT.cache_mark(&queue), mark, "the threshold must match the row {row:?}");
+        assert_eq!(PARENT.caching_threshold(&queue), threshold, "the threshold must match the row {row:?}");
     }
 }

@@ -17,7 +17,7 @@ const FACTS: PageFacts = PageFacts {
     largest_bytes: Some(100),
     queue_free_bytes: u64::MAX,
     is_in_group: false,
-    has_quota: false,
+    quota_bytes: u64::MAX,
 };
 
 /// Returns the decision of `may_start` for a queue with a limit of 1,000 bytes.
@@ -91,9 +91,9 @@ fn a_few_failed_reads_find_an_unreadable_message_and_a_few_good_ones_restore_the
 #[test]
 fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
     let is_stale_after = |removed: u64| {
-        let mut reader = ReadState::new();
+        let mut read_state = ReadState::new();
         let end = Position { previous: 1 << 40, not_cached: 0 };
-        reader.begin_read(&Heap::default()).unwrap();
+        read_state.begin_read(&Heap::default()).unwrap();
         let one = Bound::full_page(1);
         let bounds = ReadBounds {
             last_sequence: 1 << 40,
@@ -102,14 +102,14 @@ fn a_slow_read_remembers_a_bounded_number_of_removed_messages() {
             messages: one,
             bytes: one,
         };
-        reader.keep(Read::new(
+        read_state.keep(Read::new(
             Fetch { first: 1, last: 1 << 40, max_bytes: 1 },
             bounds,
             end,
             &Heap::default(),
         ));
-        (1..=removed).for_each(|sequence| reader.note_deleted(sequence));
-        reader.take_read().unwrap().is_stale()
+        (1..=removed).for_each(|sequence| read_state.note_deleted(sequence));
+        read_state.take_read().unwrap().is_stale()
     };
     assert_eq!([65_536, 65_537].map(is_stale_after), [false, true]);
 }
@@ -128,11 +128,12 @@ fn the_first_message_of_a_page_exceeds_the_limit_only_if_no_wait_can_help() {
 
 #[test]
 fn a_read_requests_no_bytes_beyond_the_queue_limit_unless_producers_have_filled_the_queue() {
-    for (usage, held, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)] {
+    for (usage, in_flight, room) in [(0, 0, 1_000), (950, 0, 50), (990, 1, 10), (990, 0, 100), (1_070, 0, 30)]
+    {
         assert_eq!(
-            queue_free_bytes(usage, 1_000, held > 0),
+            queue_free_bytes(usage, 1_000, in_flight > 0),
             room,
-            "a usage of {usage} with {held} bytes in flight must leave {room} bytes for a page"
+            "a usage of {usage} with {in_flight} bytes in flight must leave {room} bytes for a page"
         );
     }
 }
