@@ -6,10 +6,20 @@
 use super::accounting::account::Membership;
 use super::accounting::window_shrinking;
 use super::call::Notify;
-use super::{CauseCounts, Cursor, ReadCause, ReadTotals, Store, Wait};
+use super::{Cursor, Message, Pull, ReadCause, ReadSummary, Store, Wait};
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::{Source, Usage};
+
+/// What a pull has done.
+pub(crate) struct Pulled {
+    /// The number of messages that it has delivered, or why it has failed.
+    pub messages: Result<usize>,
+    /// The total size of those messages.
+    pub bytes: u64,
+    /// What its store reads have done, if it has started any.
+    pub reads: Option<ReadSummary>,
+}
 
 /// A setting that a group changes in one of its cursors. The settings for the read limit are in `read_limit.rs`.
 #[derive(Clone, Copy)]
@@ -38,17 +48,6 @@ impl<S: Store> Cursor<S> {
     #[inline]
     pub(crate) fn in_flight_bytes(&self) -> u64 {
         self.cache.in_flight_bytes()
-    }
-
-    #[inline]
-    pub(crate) fn read_totals(&self) -> ReadTotals {
-        self.read_state.totals()
-    }
-
-    /// Returns how many reads have completed with each [`ReadCause`] since `reset_cause_counts`.
-    #[inline]
-    pub(crate) fn cause_counts(&self) -> &CauseCounts {
-        self.read_state.cause_counts()
     }
 
     pub(crate) fn last_read_cause(&self) -> Option<ReadCause> {
@@ -220,9 +219,25 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    #[inline]
-    pub(crate) fn reset_cause_counts(&mut self) {
-        self.read_state.reset_cause_counts();
+    /// Like `pull` with a `max` above 0, but returns everything that the group has to record.
+    #[inline(always)]
+    pub(crate) fn pull_for_group(&mut self, max: usize, deliver: impl FnMut(Message)) -> Pulled {
+        let in_flight_before = self.cache.in_flight_bytes();
+        let messages = self.pull(max, deliver).map(|pull| match pull {
+            Pull::Messages(count) => count,
+            Pull::Nothing(_) => 0,
+        });
+        Pulled {
+            messages,
+            bytes: self.cache.in_flight_bytes() - in_flight_before,
+            reads: self.read_state.has_started_read().then(|| self.read_state.take_summary()),
+        }
+    }
+
+    /// Like `fetched`, but also accepts errors that have no store code, such as a read pool's timeout.
+    pub(crate) fn complete_read(&mut self, page: Result<&[Message]>) -> Result<ReadSummary> {
+        self.try_call(Notify::IfReady, |cursor| cursor.finish_background_read(page))?;
+        Ok(self.read_state.take_summary())
     }
 
     /// Updates `missing_messages` after a read or a removal, and returns how much it has changed.

@@ -9,7 +9,7 @@ use super::messages::backlog::Range;
 use super::policy::borrowing;
 use super::policy::reading::{self, Bound};
 use super::read::NextRange;
-use super::{Cursor, Message, ReadCause, Store};
+use super::{Cursor, Message, ReadCause, ReadSummary, Store};
 use crate::usage::Source;
 
 /// The page that the next read would request if memory were unlimited. Any change of the cursor invalidates it.
@@ -54,7 +54,7 @@ impl<S: Store> Cursor<S> {
     ///
     /// A store returns the first message of a page whatever its size. If that message exceeds `spare_bytes`, the cursor
     /// drops it, unless it is the next message to deliver.
-    pub(crate) fn read_if_free(&mut self, page: &NextPage, spare_bytes: u64) {
+    pub(crate) fn read_if_free(&mut self, page: &NextPage, spare_bytes: u64) -> ReadSummary {
         self.call(Notify::IfReady, |cursor| {
             let usage = cursor.account.usage();
             let is_reserved = usage.is_below(cursor.fill.full_from_percent(&cursor.options))
@@ -74,6 +74,7 @@ impl<S: Store> Cursor<S> {
                 cursor.read_state.keep_failure(error);
             }
         });
+        self.read_state.take_summary()
     }
 
     /// Reserves free bytes for the part of a fetched read-ahead page that exceeds its reserved bytes, without

@@ -7,7 +7,7 @@
 
 use super::call::Notify;
 use super::read::Step;
-use super::{Cursor, Store};
+use super::{Cursor, ReadSummary, Store};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// Whether the read limit lets a pull start a read, or makes it queue the read. Retries of failed reads always start.
@@ -62,7 +62,7 @@ impl<S: Store> Cursor<S> {
 
     /// Starts the queued read as a pull of `credit` messages would, but delivers nothing. A pull that is still waiting
     /// is woken up if it can continue now, and otherwise waits for the read or for memory.
-    pub(crate) fn read_on_turn(&mut self, credit: usize) {
+    pub(crate) fn read_on_turn(&mut self, credit: usize) -> ReadSummary {
         self.call(Notify::IfReady, |cursor| {
             (cursor.read_state.queued, cursor.read_state.gate) = (QueuedRead::None, ReadGate::Open);
             // If the store panics, wake this queue's pull, because the broker cannot tell which queue it has to retry.
@@ -74,6 +74,7 @@ impl<S: Store> Cursor<S> {
                 cursor.evict_after_departure();
             }
         });
+        self.read_state.take_summary()
     }
 
     /// Reads until the next message is cached, or the queue has to wait. One read is attempted even if a requeue has

@@ -8,9 +8,10 @@ use super::messages::backlog::Position;
 use super::missing_messages::ledger::ReadKind;
 use super::policy::reading::{self, LastRead, Outcome};
 use super::policy::thresholds::MAX_REMOVED_DURING_READ;
+use super::read_causes::ReadCause;
 use super::read_causes::diagnosis::ReadBounds;
-use super::read_causes::{CauseCounts, ReadCause};
 use super::read_limit::{QueuedRead, ReadGate};
+use super::read_summary::ReadSummary;
 use super::store::{Fetch, Message};
 use crate::error::{Error, Result, messages};
 use crate::memory::{Empty, Heap, OnDemand, reserve};
@@ -136,11 +137,11 @@ enum State {
 /// State that is allocated by the first read. A group frees it when the queue becomes idle.
 struct Activity {
     state: State,
-    /// The number of completed reads per [`ReadCause`] since `reset_cause_counts`.
-    cause_counts: CauseCounts,
+    /// What the reads have done since `take_summary`.
+    summary: ReadSummary,
 }
 
-const NO_ACTIVITY: Activity = Activity { state: State::NoRead, cause_counts: CauseCounts::NONE };
+const NO_ACTIVITY: Activity = Activity { state: State::NoRead, summary: ReadSummary::NONE };
 
 impl Empty for Activity {
     const EMPTY: &Activity = &NO_ACTIVITY;
@@ -178,12 +179,10 @@ impl Refused {
 
 /// The cumulative statistics of a cursor's store reads.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct ReadTotals {
+pub(super) struct ReadTotals {
     pub reads: u64,
     pub failed_reads: u64,
     pub loaded: u64,
-    /// Whether the first one or two reads after `open` loaded the whole backlog. Once set, the flag stays set.
-    pub has_loaded_recovered_backlog: bool,
 }
 
 pub(super) struct ReadState {
@@ -204,11 +203,9 @@ pub(super) struct ReadState {
     /// Whether the last read of the backlog reached the last sequence number that it had requested.
     has_reached_end: bool,
     was_opened: bool,
-    // The next four fields form `ReadTotals`. Embedding that struct would add 8 bytes of padding to each queue.
+    /// Whether the first one or two reads after `open` have loaded the whole backlog. Once set, the flag stays set.
     has_loaded_recovered_backlog: bool,
-    reads: u64,
-    failed_reads: u64,
-    loaded: u64,
+    totals: ReadTotals,
     /// Incremented when a read begins (`begin_read`) or completes (`note_outcome`), for `Cursor::paging_revision`.
     revision: u64,
 }
@@ -229,9 +226,7 @@ impl ReadState {
             has_reached_end: false,
             was_opened: false,
             has_loaded_recovered_backlog: false,
-            reads: 0,
-            failed_reads: 0,
-            loaded: 0,
+            totals: ReadTotals::default(),
             revision: 0,
         }
     }
@@ -267,21 +262,21 @@ impl ReadState {
 
     #[inline]
     pub fn totals(&self) -> ReadTotals {
-        let ReadState { reads, failed_reads, loaded, has_loaded_recovered_backlog, .. } = *self;
-        ReadTotals { reads, failed_reads, loaded, has_loaded_recovered_backlog }
+        self.totals
     }
 
-    /// Returns the completed reads per cause since `reset_cause_counts`. One group call can complete several reads.
-    #[inline]
-    pub fn cause_counts(&self) -> &CauseCounts {
-        &self.activity.cause_counts
+    /// Whether a read has started since `take_summary`.
+    #[inline(always)]
+    pub fn has_started_read(&self) -> bool {
+        self.activity.if_allocated().is_some_and(|activity| activity.summary.started > 0)
     }
 
+    /// Returns what the reads have done since the last call of this method.
     #[inline]
-    pub fn reset_cause_counts(&mut self) {
-        if let Some(activity) = self.activity.get_mut() {
-            activity.cause_counts = CauseCounts::NONE;
-        }
+    pub fn take_summary(&mut self) -> ReadSummary {
+        self.activity
+            .get_mut()
+            .map_or(ReadSummary::NONE, |activity| replace(&mut activity.summary, ReadSummary::NONE))
     }
 
     #[cfg(all(feature = "capi", not(loom)))]
@@ -292,8 +287,8 @@ impl ReadState {
 
     /// Counts a read that is about to start, and allocates its state so that `keep` and `keep_failure` cannot fail.
     pub fn begin_read(&mut self, heap: &Heap) -> Result<()> {
-        self.activity.get_or_allocate(heap)?;
-        self.reads += 1;
+        self.activity.get_or_allocate(heap)?.summary.note_start();
+        self.totals.reads += 1;
         self.revision += 1;
         Ok(())
     }
@@ -335,11 +330,11 @@ impl ReadState {
 
     pub fn note_outcome(&mut self, outcome: Outcome, cause: ReadCause) {
         if let Some(activity) = self.activity.get_mut() {
-            activity.cause_counts.add(cause);
+            activity.summary.note_outcome(outcome, cause);
         }
         match outcome {
-            Outcome::Loaded { messages } => self.loaded += messages as u64,
-            Outcome::Failed { .. } => self.failed_reads += 1,
+            Outcome::Loaded { messages } => self.totals.loaded += messages as u64,
+            Outcome::Failed { .. } => self.totals.failed_reads += 1,
         }
         let max_retry_messages = if self.detects_outages && reading::ends_outage(self.last_read, outcome) {
             usize::MAX
@@ -442,13 +437,21 @@ impl ReadState {
     /// Records that the current read has emptied the backlog by loading `messages` messages. Call this before
     /// `note_read_of_backlog`, which overwrites the previous read's `has_reached_end`.
     pub fn note_empty_backlog(&mut self, messages: usize) {
-        let was_first_page_complete = match self.reads - self.failed_reads {
+        let reads = self.totals.reads - self.totals.failed_reads;
+        let was_first_page_complete = match reads {
             1 => true,
             // The second read found only messages published during the first, or none because the range was too wide.
             2 => self.has_reached_end || messages == 0,
             _ => false,
         };
-        self.has_loaded_recovered_backlog |= self.was_opened && was_first_page_complete;
+        if self.was_opened
+            && was_first_page_complete
+            && !replace(&mut self.has_loaded_recovered_backlog, true)
+            && let Some(activity) = self.activity.get_mut()
+        {
+            activity.summary.catch_up_reads = reads as u32;
+            activity.summary.catch_up_loaded = (self.totals.loaded + messages as u64) as u32;
+        }
     }
 
     /// Whether a read is in progress whose byte limit has room for `messages` messages of the largest recent size.

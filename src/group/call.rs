@@ -6,7 +6,7 @@
 
 use super::Group;
 use super::eviction::order::Rank;
-use super::queue::{Queue, Report};
+use super::queue::Queue;
 use super::queue_ids::QueueId;
 use super::timer::{Deadline, Reminder};
 use crate::cursor::{Cursor, Store};
@@ -111,17 +111,8 @@ impl<S: Store> Group<S> {
             assert!(recorded.borrows_without_consumers, "a borrower without consumers is not listed");
         }
         // 2
-        match queue.report {
-            Report::NotDue => {}
-            Report::WhenNotEmpty => assert!(!queue.has_undelivered(), "a ready queue is not posted"),
-            Report::AfterFailure => assert!(has_reminder(Reminder::FailedPull), "a failed pull is forgotten"),
-        }
-        assert!(!queue.is_posted || self.inbox.has_ready(slot), "a ready event is lost");
+        queue.check_readiness(&self.inbox, has_reminder);
         // 5
-        assert!(
-            queue.grant_handed_out_at.is_none() || has_reminder(Reminder::UnusedGrant),
-            "a grant is forgotten"
-        );
         assert_eq!(
             is_running(Deadline::PollTimeout),
             queue.consumers.are_between_polls(),

@@ -7,12 +7,10 @@
 use super::Group;
 use super::lists::Slot;
 use super::policy::{self, EvictionScope, MAX_STEPS_PER_CALL};
-use super::queue::Report;
 use super::queue_ids::QueueId;
-use super::quotas;
 use super::timer::{Deadline, Reminder};
 use super::wake_up::Event;
-use crate::cursor::{Message, Store};
+use crate::cursor::{Message, Pulled, Store};
 use crate::error::Result;
 
 impl<S: Store> Group<S> {
@@ -30,71 +28,36 @@ impl<S: Store> Group<S> {
             self.timer.cancel(Deadline::PollTimeout, id.slot());
         }
         queue.note_use(&mut self.timer, &mut self.index);
-        let mut before_read = None;
-        if queue.cursor.has_to_read() {
+        let has_to_read = queue.cursor.has_to_read();
+        if has_to_read {
             if self.read_limit.take_unserved_turn(id.slot(), self.index.counters()) {
                 self.start_queued_read(id.slot(), max);
             }
             self.size_page(id.slot(), max);
             queue = self.queues.get_mut(id)?;
             queue.cursor.set_read_gate(self.read_limit.gate_for(queue));
-            before_read = Some(queue.watch_reads());
         }
 
-        let in_flight_before = queue.cursor.in_flight_bytes();
         let delivered = &self.index.counters().delivered;
-        let pulled = queue.pull(max, move |message| {
+        let Pulled { messages, bytes, reads } = queue.pull(max, move |message| {
             // Count first, so that the total stays right if the consumer panics.
             delivered.add(1);
             deliver(message);
         });
-        queue.report = match pulled {
-            Ok(0) => Report::NotDue,
-            Ok(_) => Report::WhenNotEmpty,
-            Err(_) => {
-                self.timer.remind(Reminder::FailedPull, id.slot());
-                Report::AfterFailure
-            }
-        };
-        if let Some(before) = before_read {
-            if queue.has_read_since(before) {
-                self.read_limit.count_reads(queue, before, self.index.counters(), &mut self.timer);
-            }
+        queue.note_pull(&messages, &mut self.timer);
+        if let Some(reads) = &reads {
+            queue.note_reads(reads, &mut self.read_limit, self.index.counters(), &mut self.timer);
+        }
+        if has_to_read {
             self.read_limit.note_pull(queue, max, self.index.counters());
             queue.cursor.release_abandoned();
         }
         queue.post_if_ready(&self.inbox);
         self.index.update(queue);
-        if queue.reads_ahead {
-            self.read_ahead(id.slot(), in_flight_before);
+        if queue.read_ahead.is_on() && matches!(messages, Ok(1..)) {
+            self.read_ahead(id.slot(), bytes);
         }
-        pulled
-    }
-
-    /// Evicts to make room for a page, and limits the page by the queue's quota. `cursor/policy/reading.rs` lists the
-    /// other limits.
-    #[inline(never)]
-    pub(super) fn size_page(&mut self, slot: Slot, credit: usize) {
-        self.read_limit.follow_parents(&self.parents);
-        // Update the index first, so that the queue has its claim, and is not evicted as a queue without consumers.
-        let Some(queue) = self.queues.at(slot) else { return };
-        if queue.cursor.accepts_quota() {
-            queue.detect_batch();
-        }
-        queue.note_window(credit);
-        queue.has_read_ahead = false;
-        queue.cursor.set_may_hold(self.timer.now() > 0);
-        queue.cursor.set_detects_outages(self.read_limit.has_limit());
-        self.index.update(queue);
-
-        self.evict_above_threshold();
-        self.ask_other_groups();
-        if self.queues.at(slot).is_some_and(|queue| queue.cursor.accepts_quota()) {
-            let base_quota = self.base_quota();
-            let page_share = self.read_limit.page_share();
-            let Some(queue) = self.queues.at(slot) else { return };
-            queue.limit_page(quotas::page_bytes(queue.weight.quota(base_quota), &self.parents), page_share);
-        }
+        messages
     }
 
     /// A second copy of `next_ready`, for C groups with a read pool, which have no futures. If they shared the first,
@@ -143,12 +106,7 @@ impl<S: Store> Group<S> {
     #[inline(always)]
     fn hand_out(&mut self, slot: Slot) -> Option<QueueId> {
         let queue = self.queues.at(slot)?;
-        queue.is_posted = false;
-        if queue.cursor.has_unused_grant() {
-            // The consumers may have lost their credit meanwhile, and then no pull follows.
-            queue.grant_handed_out_at = Some(self.timer.now());
-            self.timer.remind(Reminder::UnusedGrant, slot);
-        }
+        queue.note_handed_out(&mut self.timer);
         if queue.is_idle {
             std::hint::cold_path();
             self.timer.remind(Reminder::UnusedCredit, slot);
@@ -223,19 +181,11 @@ impl<S: Store> Group<S> {
             self.review_held_page(slot, true);
         }
         let Some(queue) = self.queues.at(slot) else { return };
-        if reminders.contains(Reminder::FailedPull) && queue.report == Report::AfterFailure {
-            queue.report = Report::WhenNotEmpty;
-            queue.post_if_ready(&self.inbox);
+        if reminders.contains(Reminder::FailedPull) {
+            queue.post_after_failure(&self.inbox);
         }
-        if reminders.contains(Reminder::UnusedGrant)
-            && let Some(tick) = queue.grant_handed_out_at
-        {
-            if policy::has_grant_expired(tick, self.timer.now()) {
-                queue.grant_handed_out_at = None;
-                queue.cursor.release_unused_grant();
-            } else {
-                self.timer.remind(Reminder::UnusedGrant, slot);
-            }
+        if reminders.contains(Reminder::UnusedGrant) {
+            queue.expire_unused_grant(&mut self.timer);
         }
         if reminders.contains(Reminder::UnusedCredit) {
             queue.expire_unused_credit(&self.inbox);

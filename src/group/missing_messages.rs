@@ -63,9 +63,8 @@ impl<S: Store> Group<S> {
     #[cold]
     pub(super) fn review_held_page(&mut self, slot: Slot, has_waited: bool) {
         let Some(queue) = self.queues.at(slot).filter(|queue| queue.cursor.holds_page()) else { return };
-        let before = queue.watch_reads();
-        queue.cursor.review_held_page(has_waited);
-        self.read_limit.count_reads(queue, before, self.index.counters(), &mut self.timer);
+        let reads = queue.cursor.review_held_page(has_waited);
+        queue.note_reads(&reads, &mut self.read_limit, self.index.counters(), &mut self.timer);
         queue.clear_eviction_leftover();
         queue.post_if_ready(&self.inbox);
         if !queue.cursor.holds_page() {

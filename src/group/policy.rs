@@ -46,12 +46,6 @@ pub fn is_poll(left_at: u64, now: u64) -> bool {
     now - left_at < POLLING_TICKS
 }
 
-/// Whether to release the memory that is reserved for a pull. The consumers may have lost their credit, and then no
-/// pull follows.
-pub fn has_grant_expired(handed_out_at: u64, now: u64) -> bool {
-    handed_out_at + TWO_TICKS <= now
-}
-
 // Quotas
 
 /// Quotas limit pages from this percentage of a parent's limit. Below it, memory is plentiful, and any queue may cache.

@@ -49,11 +49,11 @@ use super::parent::Parent;
 use super::policy::{self, IDLE_TICKS, MAX_STEPS_PER_CALL, NO_QUOTA};
 use super::queue::Queue;
 use super::stats::Counters;
-use super::timer::{Reminder, Timer};
-use crate::cursor::{ReadGate, ReadTotals, Store, Wait};
+use crate::cursor::{ReadGate, Store, Wait};
 use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
+use std::num::NonZeroU32;
 
 pub struct ReadLimit {
     /// 0 means no limit, or that the default limit does not apply now.
@@ -63,7 +63,7 @@ pub struct ReadLimit {
     /// Counted even without a limit, because the broker may set one while reads are in progress.
     running: u64,
     /// Only the reads that have begun in this round have slots. A stall of the line begins a new round.
-    round: u32,
+    round: NonZeroU32,
     queues: Lists<1>,
     /// For each queue in line, the messages that its last pull has asked for.
     credits: Vec<u32, Heap>,
@@ -82,32 +82,10 @@ struct DefaultLimit {
     is_served: bool,
 }
 
-/// What the group has to remember of a queue across a call that may start or end its read.
-#[derive(Clone, Copy)]
-pub struct ReadState {
-    totals: ReadTotals,
-    has_read_slot: bool,
-}
-
-impl<S: Store> Queue<S> {
-    /// Whether the store has been asked since then.
-    #[inline]
-    pub fn has_read_since(&self, before: ReadState) -> bool {
-        self.cursor.read_totals().reads > before.totals.reads
-    }
-
-    /// Precedes each call that may start or end a read. Pass the result to `ReadLimit::count_reads` afterwards.
-    #[inline]
-    pub fn watch_reads(&mut self) -> ReadState {
-        self.cursor.reset_cause_counts();
-        self.read_state()
-    }
-
-    #[inline]
-    fn read_state(&self) -> ReadState {
-        ReadState { totals: self.cursor.read_totals(), has_read_slot: self.cursor.is_reading_first_attempt() }
-    }
-}
+/// The [`ReadLimit::round`] in which a queue's read in progress has taken a slot, unless that read is a retry or a held
+/// page.
+#[derive(Default)]
+pub struct ReadSlot(Option<NonZeroU32>);
 
 impl ReadLimit {
     pub fn new(heap: &Heap) -> ReadLimit {
@@ -115,7 +93,7 @@ impl ReadLimit {
             max_reads: 0,
             default_limit: Some(DefaultLimit::default()),
             running: 0,
-            round: 0,
+            round: NonZeroU32::MIN,
             queues: Lists::new(heap),
             credits: Vec::new_in(heap.clone()),
         }
@@ -153,12 +131,12 @@ impl ReadLimit {
         limit.stalled_ticks = if self.queues.listed() == 0 { 0 } else { limit.stalled_ticks + 1 };
         if limit.stalled_ticks >= IDLE_TICKS {
             limit.free_turns = self.queues.listed();
-            (self.round, self.running) = (self.round.wrapping_add(1), 0);
+            (self.round, self.running) = (self.round.checked_add(1).unwrap_or(NonZeroU32::MIN), 0);
         }
     }
 
     fn has_slot<S: Store>(&self, queue: &Queue<S>) -> bool {
-        queue.cursor.is_reading_first_attempt() && queue.read_round == self.round
+        queue.read_slot.0 == Some(self.round)
     }
 
     pub fn has_limit(&self) -> bool {
@@ -213,31 +191,17 @@ impl ReadLimit {
         }
     }
 
-    /// Follows each call that may have started or ended a read. Updates the queue, the read slots and the statistics.
+    /// Takes a slot for a read that has started, or frees the slot of one that has ended.
     #[inline]
-    pub fn count_reads<S: Store>(
-        &mut self,
-        queue: &mut Queue<S>,
-        before: ReadState,
-        counters: &Counters,
-        timer: &mut Timer,
-    ) {
-        if queue.cursor.holds_page() {
-            timer.remind(Reminder::HeldPage, queue.id.slot());
+    pub fn update_slot<S: Store>(&mut self, queue: &mut Queue<S>) {
+        if !queue.cursor.is_reading_first_attempt() {
+            if queue.read_slot.0.take() == Some(self.round) {
+                self.running -= 1;
+                self.note_movement();
+            }
+        } else if queue.read_slot.0.is_none() {
+            (queue.read_slot.0, self.running) = (Some(self.round), self.running + 1);
         }
-        let after = queue.read_state();
-        if after.totals.reads > before.totals.reads {
-            queue.note_read();
-        }
-        if after.has_read_slot && !before.has_read_slot {
-            (queue.read_round, self.running) = (self.round, self.running + 1);
-        } else if before.has_read_slot && !after.has_read_slot && queue.read_round == self.round {
-            self.running -= 1;
-            self.note_movement();
-        }
-        counters.count_reads(before.totals, after.totals);
-        counters.count_causes(queue.cursor.cause_counts());
-        counters.missing.adjust(queue.cursor.publish_missing());
     }
 
     /// A queue is removed. Its read no longer counts, because the broker will not report its end.
@@ -301,6 +265,7 @@ impl ReadLimit {
         let mut running = 0;
         for queue in queues {
             running += u64::from(self.has_slot(queue));
+            assert_eq!(queue.read_slot.0.is_some(), queue.cursor.is_reading_first_attempt());
             assert_eq!(self.queues.contains(queue.id.slot()), queue.cursor.has_queued_read());
         }
         assert_eq!(self.running, running, "each slot belongs to a read in progress");
@@ -360,9 +325,8 @@ impl<S: Store> Group<S> {
         self.size_page(slot, credit);
 
         let Some(queue) = self.queues.at(slot) else { return };
-        let before = queue.watch_reads();
-        queue.read_on_turn(credit, window_before_turn);
-        self.read_limit.count_reads(queue, before, self.index.counters(), &mut self.timer);
+        let reads = queue.read_on_turn(credit, window_before_turn);
+        queue.note_reads(&reads, &mut self.read_limit, self.index.counters(), &mut self.timer);
         self.index.update(queue);
     }
 }

@@ -20,7 +20,7 @@ use super::call::Notify;
 use super::policy::reading::Outcome;
 use super::read_state::Read;
 use super::store::{END, Message, Store};
-use super::{Cursor, ReadCause};
+use super::{Cursor, ReadCause, ReadSummary};
 use crate::error::{Error, Result};
 use crate::memory::reserve;
 use allocator_api2::vec::Vec;
@@ -163,13 +163,14 @@ impl<S: Store> Cursor<S> {
     }
 
     /// Checks a held page again, and then caches it, holds it further or drops it.
-    pub(crate) fn review_held_page(&mut self, has_waited: bool) {
+    pub(crate) fn review_held_page(&mut self, has_waited: bool) -> ReadSummary {
         self.call(Notify::IfReady, |cursor| {
             if let Some((mut read, page)) = cursor.read_state.take_held() {
                 read.reviews += u8::from(has_waited);
                 cursor.finish_taken_read(read, Ok(&page));
             }
         });
+        self.read_state.take_summary()
     }
 
     /// Records that the broker has tried to acknowledge a message that is not in flight. If the message was

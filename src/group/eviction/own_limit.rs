@@ -12,15 +12,12 @@ use crate::cursor::Store;
 use crate::group::Group;
 use crate::group::lists::Slot;
 use crate::group::policy::{self, EvictionScope};
-use crate::group::read_ahead::Pause;
 use crate::group::timer::{Deadline, Reminder};
 
 impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, scope: EvictionScope) {
         let Some(queue) = self.queues.at(slot) else { return };
-        if queue.reads_ahead && queue.watch().has_refusal_or_shortage() {
-            queue.read_ahead_pause = Pause::starting_at(self.timer.now());
-        }
+        queue.pause_read_ahead_for_own_producers(self.timer.now());
         // This also serves a new low-watermark notification. It releases one batch, and leaves any more to the sweep.
         if queue.give_up_allowance_if_awaited() {
             self.index.update(queue);

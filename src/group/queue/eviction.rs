@@ -40,7 +40,7 @@ impl<S: Store> Queue<S> {
     /// is evicted too, because `surplus` has counted on that. One that consumers wait for stays, or its read and the
     /// next notification could alternate forever.
     pub fn evict_for_low_watermark(&mut self, bytes: u64) -> Evicted {
-        let step = policy::step_for_low_watermark(self.cursor.evictable_bytes(), self.window_bytes);
+        let step = policy::step_for_low_watermark(self.cursor.evictable_bytes(), self.window_bytes());
         let evicted =
             self.cursor.evict_beyond(policy::owed_bytes(self.is_next_message_awaited()), bytes.min(step));
         self.eviction_leftover_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
@@ -64,7 +64,7 @@ impl<S: Store> Queue<S> {
         }
         let kept = policy::kept_after_reclaim(
             self.cursor.share_among_all(),
-            self.window_bytes,
+            self.window_bytes(),
             self.cursor.in_flight_bytes(),
             self.activity(now),
         );

@@ -65,14 +65,14 @@ impl<S: Store> Group<S> {
             && let Some(queue) = self.queues.at(queue.slot())
         {
             queue.set_requeue_sweeps_left(RECENT_SWEEPS);
-            queue.is_listed_without_bodies |= !reclaim.will_sweep(queue.id.slot());
+            queue.reclaim.is_listed_without_bodies |= !reclaim.will_sweep(queue.id.slot());
             reclaim.add_to_sweep(queue.id.slot());
         }
     }
 
     /// Whether a low-watermark notification waits at any parent, or a reservation has recently lacked memory there. It
     /// takes locks that all groups share, so each tick calls it once, and `sent` uses that result.
-    pub(crate) fn is_parent_awaited(&self) -> bool {
+    pub(super) fn is_parent_awaited(&self) -> bool {
         self.read_ahead_pause.is_active(self.timer.now())
             || self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
     }
@@ -80,56 +80,57 @@ impl<S: Store> Group<S> {
 
 impl<S: Store> Queue<S> {
     #[inline(always)]
-    pub(crate) fn has_recent_requeue(&self) -> bool {
-        self.requeue_sweeps_left > 0
+    pub(super) fn has_recent_requeue(&self) -> bool {
+        self.reclaim.requeue_sweeps_left > 0
     }
 
     /// Whether a requeue or a suspension has yet to expire.
     #[inline(always)]
     pub(crate) fn is_counting_sweeps(&self) -> bool {
-        self.has_recent_requeue() || self.suspended_sweeps_left != 0
+        self.has_recent_requeue() || self.reclaim.suspended_sweeps_left != 0
     }
 
     /// Whether a sweep has to make the postponed releases although the shortage is over. Unless a producer needs the
     /// memory, it waits as long as it may, because the consumer could still reject those messages.
     #[inline(always)]
-    pub(crate) fn are_postponed_releases_due(&self, is_parent_awaited: bool) -> bool {
-        self.last_postponed > 0
-            && (self.requeue_sweeps_left == 1
-                || self.postponed_sweeps + 1 == RECENT_SWEEPS
+    pub(super) fn are_postponed_releases_due(&self, is_parent_awaited: bool) -> bool {
+        self.reclaim.last_postponed > 0
+            && (self.reclaim.requeue_sweeps_left == 1
+                || self.reclaim.postponed_sweeps + 1 == RECENT_SWEEPS
                 || is_parent_awaited
-                || self.suspended_sweeps_left > 0)
+                || self.reclaim.suspended_sweeps_left > 0)
     }
 
     /// Call it once per sweep, after the postponed releases.
     #[inline(always)]
-    pub(crate) fn count_sweep(&mut self) {
+    pub(super) fn count_sweep(&mut self) {
         if self.is_counting_sweeps() {
-            self.postponed_sweeps = if self.last_postponed > 0 { self.postponed_sweeps + 1 } else { 0 };
-            self.suspended_sweeps_left = self.suspended_sweeps_left.saturating_sub(1);
-            self.set_requeue_sweeps_left(self.requeue_sweeps_left.saturating_sub(1));
+            self.reclaim.postponed_sweeps =
+                if self.reclaim.last_postponed > 0 { self.reclaim.postponed_sweeps + 1 } else { 0 };
+            self.reclaim.suspended_sweeps_left = self.reclaim.suspended_sweeps_left.saturating_sub(1);
+            self.set_requeue_sweeps_left(self.reclaim.requeue_sweeps_left.saturating_sub(1));
         }
     }
 
     fn set_requeue_sweeps_left(&mut self, sweeps: u8) {
         let counts = self.cursor.usage().path().skip(1).map(|parent| &parent.cursors.requeuing);
-        match (self.requeue_sweeps_left, sweeps) {
+        match (self.reclaim.requeue_sweeps_left, sweeps) {
             (0, 1..) => counts.for_each(|count| _ = count.fetch_add(1, Relaxed)),
             (1.., 0) => counts.for_each(|count| _ = count.fetch_sub(1, Relaxed)),
             _ => {}
         }
-        self.requeue_sweeps_left = sweeps;
+        self.reclaim.requeue_sweeps_left = sweeps;
     }
 
     /// Whether a queue with a recent requeue can afford to keep a body. A shortage at its own limit is not the fault of
     /// other queues, and from the eviction threshold, that body would displace a message that is certain to need a read.
     #[inline(never)]
-    pub(crate) fn can_postpone_release(&self, reclaim_percent: u32, now: u64) -> bool {
+    pub(super) fn can_postpone_release(&self, reclaim_percent: u32, now: u64) -> bool {
         self.cursor.in_flight_bytes() <= self.allowance()
             && self.cursor.usage().is_below(reclaim_percent)
             && !self.cursor.usage().is_under_pressure(EVICTION_PERCENT)
             && !self.waits_for_memory(now)
-            && self.suspended_sweeps_left == 0
+            && self.reclaim.suspended_sweeps_left == 0
             && !self.is_own_limit_awaited()
     }
 
@@ -146,11 +147,11 @@ impl<S: Store> Queue<S> {
         if !(self.has_recent_requeue() && self.is_own_limit_awaited()) {
             return false;
         }
-        self.suspended_sweeps_left = SUSPENDED_SWEEPS;
+        self.reclaim.suspended_sweeps_left = SUSPENDED_SWEEPS;
         // Only a waiting reservation has a timeout that justifies the longer pause.
         let is_urgent = self.cursor.usage().shortage_of_oldest().is_some();
         let max = if is_urgent { MAX_RELEASES_PER_CALL } else { MAX_STEPS_PER_CALL };
-        self.release_kept(self.last_postponed, max) > 0
+        self.release_kept(self.reclaim.last_postponed, max) > 0
     }
 
     /// Whether a reservation or a low-watermark notification lacks memory at the queue's own limit.

@@ -26,7 +26,7 @@ use super::call::Evictions;
 use super::eviction::order::Rank;
 use super::lists::{Lists, Slot};
 use super::policy::MAX_STEPS_PER_CALL;
-use super::queue::{Queue, Report};
+use super::queue::Queue;
 use super::wake_up::Inbox;
 use super::{Group, QueueId};
 use crate::cursor::Store;
@@ -44,6 +44,31 @@ const SWEEP_TICKS: u64 = 100;
 /// A call releases at most this many bodies for one job, so that the event loop does not pause. Ticks release the rest.
 pub(super) const MAX_RELEASES_PER_CALL: usize = 16 * MAX_STEPS_PER_CALL;
 
+/// What one queue records for the release of its sent bodies.
+#[derive(Default)]
+pub struct ReclaimState {
+    /// A body has been released or reported as sent.
+    may_lack_bodies: bool,
+    /// The queue had no kept body when it got its place in the sweep's list, but only a requeue or a suspension to
+    /// expire.
+    is_listed_without_bodies: bool,
+    /// For how many more sweeps the last requeue counts as recent. Change it only through `set_requeue_sweeps_left`.
+    requeue_sweeps_left: u8,
+    /// For how many more sweeps the queue postpones no release, because a producer has lacked memory at its own limit.
+    suspended_sweeps_left: u8,
+    /// The highest sequence whose release `sent` has postponed. The sweep that makes those releases resets it to 0.
+    last_postponed: u64,
+    /// How many sweeps have passed since `last_postponed` was 0.
+    postponed_sweeps: u8,
+}
+
+impl ReclaimState {
+    pub fn may_lack_bodies(&self) -> bool {
+        self.may_lack_bodies
+    }
+}
+
+/// The group's state for its sweeps.
 pub struct Reclaim {
     pub percent: u32,
     /// The queues that may have kept bodies or a recent requeue. Only sweeps prune the list, so that
@@ -87,7 +112,7 @@ impl Reclaim {
     #[inline(never)]
     fn give_up_place<S: Store>(&mut self, queue: &mut Queue<S>) {
         if self.unswept == 0 {
-            queue.is_listed_without_bodies = false;
+            queue.reclaim.is_listed_without_bodies = false;
             self.holders.remove(queue.id.slot());
         }
     }
@@ -158,7 +183,7 @@ impl<S: Store> Group<S> {
             let reclaim = &mut group.reclaim;
             let not_in_flight = |_| Error::NotFound { argument: "sequence", value: sequence };
             let queue = group.queues.get_mut(queue).map_err(not_in_flight)?;
-            queue.may_lack_bodies = true;
+            queue.reclaim.may_lack_bodies = true;
             let now = group.timer.now();
             let is_short = queue.is_short_of_memory(reclaim.percent, now);
             if is_short && !reclaim.postpones_release(queue, now) {
@@ -168,12 +193,12 @@ impl<S: Store> Group<S> {
                 }
             } else {
                 queue.cursor.mark_sent(sequence)?;
-                if queue.is_listed_without_bodies {
+                if queue.reclaim.is_listed_without_bodies {
                     reclaim.give_up_place(queue);
                 }
                 reclaim.add_to_sweep(queue.id.slot());
                 if is_short {
-                    queue.last_postponed = queue.last_postponed.max(sequence);
+                    queue.reclaim.last_postponed = queue.reclaim.last_postponed.max(sequence);
                     reclaim.has_postponed = true;
                 }
             }
@@ -199,7 +224,7 @@ impl<S: Store> Group<S> {
             let not_in_flight = |_| Error::NotFound { argument: "sequence", value: sequence };
             let queue = group.queues.get_mut(queue).map_err(not_in_flight)?;
             queue.cursor.release_body(sequence)?;
-            queue.may_lack_bodies = true;
+            queue.reclaim.may_lack_bodies = true;
             if queue.note_release() {
                 group.index.update(queue);
             }
@@ -247,8 +272,8 @@ impl<S: Store> Group<S> {
         // The queues at the front of the list have kept bodies the longest, and tend to be hung instead of requeuing.
         let mut releases_left = MAX_RELEASES_PER_CALL;
         for slot in reclaim.holders.newest_first(0).take(MAX_STEPS_PER_CALL) {
-            if let Some(queue) = self.queues.at(slot).filter(|queue| queue.last_postponed > 0) {
-                releases_left -= queue.release_kept(queue.last_postponed, releases_left);
+            if let Some(queue) = self.queues.at(slot).filter(|queue| queue.reclaim.last_postponed > 0) {
+                releases_left -= queue.release_kept(queue.reclaim.last_postponed, releases_left);
                 self.index.update(queue);
             }
         }
@@ -278,19 +303,19 @@ impl<S: Store> Group<S> {
                     || queue.is_short_of_memory(reclaim.percent, now)
                     || queue.has_waiting_request();
                 if releases_all || queue.are_postponed_releases_due(reclaim.is_parent_awaited) {
-                    let last = if releases_all { u64::MAX } else { queue.last_postponed };
+                    let last = if releases_all { u64::MAX } else { queue.reclaim.last_postponed };
                     releases_left -= queue.release_kept(last, releases_left);
                     self.index.update(queue);
                     if releases_left == 0 {
                         return;
                     }
-                    queue.last_postponed = 0;
+                    queue.reclaim.last_postponed = 0;
                 }
-                reclaim.has_postponed |= queue.last_postponed > 0;
+                reclaim.has_postponed |= queue.reclaim.last_postponed > 0;
                 queue.count_sweep();
                 let has_kept = queue.cursor.first_kept().is_some();
-                queue.is_listed_without_bodies = !has_kept && queue.is_counting_sweeps();
-                stays_listed = has_kept || queue.is_listed_without_bodies;
+                queue.reclaim.is_listed_without_bodies = !has_kept && queue.is_counting_sweeps();
+                stays_listed = has_kept || queue.reclaim.is_listed_without_bodies;
             }
             reclaim.unswept -= 1;
             reclaim.holders.remove(slot);
@@ -331,9 +356,7 @@ impl<S: Store> Queue<S> {
     pub(super) fn expire_unused_credit(&mut self, inbox: &Inbox) {
         // Another thread ends a wait just before it posts the queue. If this check falls in between, the window is only
         // missing until the pull that follows.
-        let will_be_ready =
-            self.report != Report::NotDue || self.cursor.awaits_wake_up() || inbox.has_ready(self.id.slot());
-        if self.is_idle && self.consumers.are_present() && !will_be_ready {
+        if self.is_idle && self.consumers.are_present() && !self.will_be_ready(inbox) {
             self.forget_window();
         }
     }

@@ -1,0 +1,113 @@
+//! Decides when `next_ready` returns a queue, and releases the memory that was granted for a pull that never came.
+//!
+//! After a pull that returned nothing, the cursor's wake-up callback posts the queue as ready. After any other pull,
+//! the cursor does not call back, so the group has to post the queue itself.
+
+use super::Queue;
+use crate::cursor::Store;
+use crate::error::Result;
+use crate::group::policy::TWO_TICKS;
+use crate::group::timer::{Reminder, Timer};
+use crate::group::wake_up::{Event, Inbox};
+use std::num::NonZeroU64;
+
+/// When the group itself has to post the queue as ready.
+#[derive(Clone, Copy, PartialEq, Default)]
+enum Report {
+    #[default]
+    NotDue,
+    /// The last pull has delivered messages.
+    WhenNotEmpty,
+    /// The last pull has failed. A reminder follows.
+    AfterFailure,
+}
+
+#[derive(Default)]
+pub struct Readiness {
+    report: Report,
+    /// The group itself has posted a ready event for the queue, and has not handled it yet.
+    is_posted: bool,
+    /// Set if `next_ready` has returned the queue with memory reserved for a pull that has not followed yet. The
+    /// consumers may have lost their credit, in which case no pull follows, so the memory is released at this tick.
+    grant_expires_at: Option<NonZeroU64>,
+}
+
+impl<S: Store> Queue<S> {
+    #[inline(always)]
+    fn has_undelivered(&self) -> bool {
+        self.cursor.has_cached() || self.cursor.has_backlog()
+    }
+
+    #[inline(always)]
+    pub fn post_if_ready(&mut self, inbox: &Inbox) {
+        if self.readiness.report == Report::WhenNotEmpty && self.has_undelivered() {
+            self.readiness.report = Report::NotDue;
+            if !self.readiness.is_posted {
+                self.readiness.is_posted = true;
+                inbox.post(Event::Ready(self.id.slot()));
+            }
+        }
+    }
+
+    /// Whether `next_ready` has yet to return the queue, now or once it can deliver.
+    pub fn will_be_ready(&self, inbox: &Inbox) -> bool {
+        self.readiness.report != Report::NotDue
+            || self.cursor.awaits_wake_up()
+            || inbox.has_ready(self.id.slot())
+    }
+
+    /// Records that `next_ready` has taken the queue's ready event from the inbox.
+    #[inline(always)]
+    pub fn note_handed_out(&mut self, timer: &mut Timer) {
+        self.readiness.is_posted = false;
+        if self.cursor.has_unused_grant() {
+            self.readiness.grant_expires_at = NonZeroU64::new(timer.now() + TWO_TICKS);
+            timer.remind(Reminder::UnusedGrant, self.id.slot());
+        }
+    }
+
+    /// Decides from the result of a pull when to post the queue next.
+    #[inline(always)]
+    pub fn note_pull(&mut self, messages: &Result<usize>, timer: &mut Timer) {
+        self.readiness.grant_expires_at = None;
+        self.readiness.report = match messages {
+            Ok(0) => Report::NotDue,
+            Ok(_) => Report::WhenNotEmpty,
+            Err(_) => {
+                timer.remind(Reminder::FailedPull, self.id.slot());
+                Report::AfterFailure
+            }
+        };
+    }
+
+    /// Handles [`Reminder::FailedPull`], unless a pull or a departure has made it obsolete.
+    pub fn post_after_failure(&mut self, inbox: &Inbox) {
+        if self.readiness.report == Report::AfterFailure {
+            self.readiness.report = Report::WhenNotEmpty;
+            self.post_if_ready(inbox);
+        }
+    }
+
+    /// Handles [`Reminder::UnusedGrant`], unless a pull or a departure has made it obsolete.
+    pub fn expire_unused_grant(&mut self, timer: &mut Timer) {
+        let Some(expiry) = self.readiness.grant_expires_at else { return };
+        if expiry.get() <= timer.now() {
+            self.readiness.grant_expires_at = None;
+            self.cursor.release_unused_grant();
+        } else {
+            timer.remind(Reminder::UnusedGrant, self.id.slot());
+        }
+    }
+
+    /// Checks invariant 2 of `group/mod.rs`, and the part of invariant 5 that concerns grants.
+    pub fn check_readiness(&self, inbox: &Inbox, has_reminder: impl Fn(Reminder) -> bool) {
+        let Readiness { report, is_posted, grant_expires_at } = self.readiness;
+        match report {
+            Report::NotDue => {}
+            Report::WhenNotEmpty => assert!(!self.has_undelivered(), "a ready queue is not posted"),
+            Report::AfterFailure => assert!(has_reminder(Reminder::FailedPull), "a failed pull is forgotten"),
+        }
+        assert!(!is_posted || inbox.has_ready(self.id.slot()), "a ready event is lost");
+        assert!(grant_expires_at.is_none() || has_reminder(Reminder::UnusedGrant), "a grant is forgotten");
+    }
+}

@@ -1,0 +1,60 @@
+//! The group's steps around a store read: making room for the page before it, and recording its outcome afterwards.
+//! `cursor/read.rs` has the read itself.
+
+use super::lists::Slot;
+use super::queue::Queue;
+use super::read_limit::ReadLimit;
+use super::stats::Counters;
+use super::timer::{Reminder, Timer};
+use super::{Group, quotas};
+use crate::cursor::{ReadSummary, Store};
+
+impl<S: Store> Group<S> {
+    /// Evicts to make room for a page, and limits the page by the queue's quota. `cursor/policy/reading.rs` lists the
+    /// other limits.
+    #[inline(never)]
+    pub(super) fn size_page(&mut self, slot: Slot, credit: usize) {
+        self.read_limit.follow_parents(&self.parents);
+        // Update the index first, so that the queue has its claim, and is not evicted as a queue without consumers.
+        let Some(queue) = self.queues.at(slot) else { return };
+        if queue.cursor.accepts_quota() {
+            queue.detect_batch();
+        }
+        queue.note_window(credit);
+        queue.read_ahead.note_other_read();
+        queue.cursor.set_may_hold(self.timer.now() > 0);
+        queue.cursor.set_detects_outages(self.read_limit.has_limit());
+        self.index.update(queue);
+
+        self.evict_above_threshold();
+        self.ask_other_groups();
+        if self.queues.at(slot).is_some_and(|queue| queue.cursor.accepts_quota()) {
+            let base_quota = self.base_quota();
+            let page_share = self.read_limit.page_share();
+            let Some(queue) = self.queues.at(slot) else { return };
+            queue.limit_page(quotas::page_bytes(queue.weight.quota(base_quota), &self.parents), page_share);
+        }
+    }
+}
+
+impl<S: Store> Queue<S> {
+    /// Follows each call that may have started or ended a read. Updates the queue, the read limit and the statistics.
+    #[inline]
+    pub(super) fn note_reads(
+        &mut self,
+        reads: &ReadSummary,
+        limit: &mut ReadLimit,
+        counters: &Counters,
+        timer: &mut Timer,
+    ) {
+        if self.cursor.holds_page() {
+            timer.remind(Reminder::HeldPage, self.id.slot());
+        }
+        if reads.started > 0 {
+            self.note_read_start();
+        }
+        limit.update_slot(self);
+        counters.count_reads(reads);
+        counters.missing.adjust(self.cursor.publish_missing());
+    }
+}
