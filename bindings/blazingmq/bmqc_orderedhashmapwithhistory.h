@@ -1,5 +1,5 @@
-// BlazingMQ's bmqc::OrderedHashMapWithHistory on top of queuecore: the same interface, without the long
-// cleanup pauses. bindings/blazingmq/README.md tells how to build BlazingMQ with it.
+// A drop-in replacement for BlazingMQ's bmqc::OrderedHashMapWithHistory, with the same interface but without the long
+// cleanup pauses. bindings/blazingmq/README.md explains how to build BlazingMQ with it.
 //
 // All memory comes from the map's bslma::Allocator, and a call that throws changes nothing. The class differs from the
 // original as follows:
@@ -47,21 +47,23 @@
 namespace BloombergLP {
 namespace bmqc {
 
-// These two are not used here, but BlazingMQ defines the constant, and specializes the function.
+// This header uses neither declaration, but BlazingMQ defines the constant and specializes the function.
 struct OrderedHashMapWithHistory_ImpDetails {
     static const int k_INSERT_GC_MESSAGES_BATCH_SIZE;
 };
 template <class VALUE>
 void clean(VALUE&) {}
 
-// Live messages are in a list. queuecore's history knows their keys, and those of erased messages. A small
-// hash table in front of it saves most cache misses, since BlazingMQ looks up each live message several times.
+// Live messages form a linked list. A queuecore history indexes their keys, and remembers the keys of erased messages.
+// BlazingMQ looks up each live message several times, so a small hash table in front of the history (the cache) avoids
+// most CPU cache misses.
 //
-// Two kinds of queue never need a key remembered: a proxy has no timeout, and a broadcast queue calls clear()
-// instead of erase(). So while `remembers_` is false, up to MAX_CACHE messages are "cache-only": the history
-// does not know them. With a timeout, that lasts from a clear() to the next erase(), or until they are too many.
+// Two kinds of queue never need to remember a key: a proxy has no timeout, and a broadcast queue calls clear() instead
+// of erase(). While `remembers_` is false, up to MAX_CACHE messages are therefore "cache-only", which means that they
+// are not in the history. If the map has a timeout, that state lasts from a clear() until the next erase(), or until
+// there are more than MAX_CACHE messages.
 //
-// HASH is ignored: queuecore hashes the bytes of the key.
+// HASH is ignored, because queuecore hashes the key's bytes.
 template <typename KEY,
           typename VALUE,
           typename HASH = void,
@@ -70,13 +72,13 @@ class OrderedHashMapWithHistory {
     static_assert(bsl::is_trivially_copyable<KEY>::value && sizeof(KEY) <= sizeof(qc_key),
                   "a key must be trivially copyable and have at most 16 bytes");
 
-    // An element of the list of live messages. The last one has no value yet: the next insert uses it. So an
-    // old end() refers to the next message that is inserted, as in BlazingMQ's class.
+    // An element of the list of live messages. The last node has no value until the next insert uses it, so a saved
+    // end() refers to the next message that is inserted, as in BlazingMQ's class.
     struct Node {
         Node* next = nullptr;
         Node* previous;
         Node* nextInBucket = nullptr;
-        qc_entry entry;  // 0: cache-only
+        qc_entry entry;  // 0 if the message is cache-only
         bsls::Types::Int64 insertedAt;
         union {
             VALUE_TYPE value;
@@ -117,7 +119,7 @@ class OrderedHashMapWithHistory {
 
     BSLMF_NESTED_TRAIT_DECLARATION(OrderedHashMapWithHistory, bslma::UsesBslmaAllocator)
 
-    // Remembers the key of a message for `timeout` after its insertion. 0: only while it is live.
+    // The map remembers a message's key for `timeout` after its insertion, or only while it is live if `timeout` is 0.
     explicit OrderedHashMapWithHistory(TimeType timeout, bslma::Allocator* basicAllocator = 0)
         : timeout_(std::max<TimeType>(timeout, 0)), allocator_(bslma::Default::allocator(basicAllocator)) {
         qc_history_options options = {};
@@ -147,16 +149,16 @@ class OrderedHashMapWithHistory {
     iterator find(const KEY& key) { return iterator(findNode(key)); }
     const_iterator find(const KEY& key) const { return const_iterator(findNode(key)); }
     std::size_t count(const KEY& key) const { return findNode(key) != end_; }
-    // Whether the key is live, or was erased and is still remembered.
+    // Returns whether the key is live, or was erased and is still remembered.
     bool isInHistory(const KEY& key) const { return remembers_ ? lookUp(key).before != QC_ABSENT : count(key); }
 
-    // Inserts a message, also if its key is remembered. If the key is live, returns that message and false.
+    // Inserts a message, even if its key is remembered. If the key is live, returns the existing message and false.
     template <typename SOURCE_TYPE>
     bsl::pair<iterator, bool> insert(const SOURCE_TYPE& value, TimeType timePoint) {
         return insertWith(qc_history_readmit, value, timePoint);
     }
-    // Same, but a remembered key is a duplicate, too: returns end() and false. Replaces isInHistory() and
-    // insert().
+    // Like insert(), but also treats a remembered key as a duplicate, for which it returns end() and false. This
+    // replaces a call of isInHistory() followed by insert().
     template <typename SOURCE_TYPE>
     bsl::pair<iterator, bool> insertUnique(const SOURCE_TYPE& value, TimeType timePoint) {
         return insertWith(qc_history_insert, value, timePoint);
@@ -164,14 +166,14 @@ class OrderedHashMapWithHistory {
 
     // Removes a message, and remembers its key.
     void erase(iterator position) { eraseWith(qc_history_erase, position.node_); }
-    // Same, but forgets the key if its time is over.
+    // Removes a message, and remembers its key unless the key has already expired at `now`.
     void erase(iterator position, TimeType now) {
         const bool isExpired = now - position.node_->insertedAt >= timeout_;
         eraseWith(isExpired ? qc_history_forget : qc_history_erase, position.node_);
     }
 
-    // Removes expired keys; looks at up to `batchSize` messages, or at all if it is 0. Returns how many it
-    // removed, as a negative number if it stopped at the batch size.
+    // Removes expired keys, examining up to `batchSize` entries, or all of them if it is 0. Returns the number of keys
+    // removed, negated if the batch size stopped the scan.
     int gc(TimeType now, unsigned batchSize = 0) {
         check(clearStaleHistory());
         std::size_t removed = 0;
@@ -181,8 +183,8 @@ class OrderedHashMapWithHistory {
         return more ? -result : result;
     }
 
-    // Later calls of gc() free the history's memory. A purge has just freed millions of small blocks, and
-    // freeing a large one now would make glibc merge them all within the same pause.
+    // Removes all messages, but leaves it to later calls of gc() to free the history's memory. A purge has just freed
+    // millions of small blocks, and freeing a large one now would make glibc coalesce them all within the same pause.
     void clear() {
         if (remembers_ || size_ > cacheOnly_) isHistoryStale_ = true;
         destroyAll();
@@ -208,7 +210,7 @@ class OrderedHashMapWithHistory {
 
     template <typename SOURCE_TYPE>
     bsl::pair<iterator, bool> insertWith(Insert* insertKey, const SOURCE_TYPE& value, TimeType timePoint) {
-        // Everything that can throw comes before the insert. So there is nothing to undo.
+        // Do everything that can throw before the insert, so that a failure leaves nothing to roll back.
         Node* const node = end_;
         if (!node->next) node->next = nodes_.acquire();
         if (size_ * 2 >= cacheSize_ && cacheSize_ < MAX_CACHE) growCache();
@@ -256,7 +258,7 @@ class OrderedHashMapWithHistory {
     qc_status addToHistory(Insert* insertKey, Node* node, qc_lookup* found) {
         if (const qc_status status = clearStaleHistory(); status != QC_OK) return status;
         const qc_key key = keyOf(node->value.first);
-        // BlazingMQ passes 0 for no time. Such a key leaves with the one before it, as in its own class.
+        // BlazingMQ passes 0 if it has no timestamp. Such a key expires with its predecessor, as in the original class.
         if (node->insertedAt != 0) lastTime_ = node->insertedAt;
         const qc_status status =
             insertKey(history_, &key, reinterpret_cast<std::uintptr_t>(node), lastTime_, lastTime_, found);
@@ -266,7 +268,7 @@ class OrderedHashMapWithHistory {
     void startRemembering() {
         if (!remembers_ && timeout_ > 0) addAllToHistory();
     }
-    // All messages are cache-only, and stay so if this throws.
+    // Requires that all messages are cache-only. They remain so if this function throws.
     void addAllToHistory() {
         for (Node* node = begin_; node != end_; node = node->next) {
             qc_lookup found = {};
@@ -302,8 +304,9 @@ class OrderedHashMapWithHistory {
         return std::memcmp(&node->value.first, &key, sizeof key) == 0;
     }
 
-    // A bucket is a chain of cache-only messages, and at its end at most one other, which the next insert
-    // replaces. Returns the link to the cache-only message with this key, or else that end.
+    // A bucket is a chain of cache-only messages, followed by at most one message that is also in the history, which
+    // the next insert replaces. Returns the link to the cache-only message with this key, or else the link that follows
+    // the cache-only messages.
     Node*& cached(const KEY& key) const {
         std::uint64_t half[2] = {};
         std::memcpy(half, &key, sizeof key);
@@ -319,7 +322,7 @@ class OrderedHashMapWithHistory {
         cacheSize_ = size;
         refillCache();
     }
-    // Only for up to MAX_CACHE messages.
+    // Rebuilds the cache. The map must hold at most MAX_CACHE messages.
     void refillCache() {
         std::fill_n(cache_, cacheSize_, nullptr);
         for (Node* node = begin_; node != end_; node = node->next) {
@@ -329,7 +332,7 @@ class OrderedHashMapWithHistory {
     }
     Node* findNode(const KEY& key) const {
         if (empty()) return end_;
-        // Messages are mostly acknowledged in order.
+        // Messages are usually acknowledged in order, so try the oldest one first.
         if (hasKey(begin_, key)) return begin_;
         Node* const node = cached(key);
         return node && hasKey(node, key) ? node : findInHistory(key);
@@ -363,9 +366,8 @@ class OrderedHashMapWithHistory {
         throw std::bad_alloc();
     }
 
-    // The allocator has no argument for the alignment, so blocks are larger than what is asked for. The
-    // address that the allocator returned is stored in front of the aligned one. Exceptions must not pass
-    // through queuecore.
+    // bslma::Allocator has no alignment parameter, so this function over-allocates, and stores the block's real address
+    // just before the aligned one. Exceptions must not unwind through queuecore, so it saves them for check().
     static void* allocate(void* self, std::size_t size, std::size_t align) {
         OrderedHashMapWithHistory& map = *static_cast<OrderedHashMapWithHistory*>(self);
         align = std::max(align, sizeof(void*));
@@ -395,9 +397,9 @@ class OrderedHashMapWithHistory {
     std::size_t cacheOnly_ = 0;
     TimeType lastTime_ = 0;
     bool remembers_ = timeout_ > 0;
-    bool isHistoryStale_ = false;  // it has keys from before clear(), and all messages are cache-only
+    bool isHistoryStale_ = false;  // the history has keys from before clear(), and all messages are cache-only
     qc_history* history_ = nullptr;
-    std::exception_ptr error_;  // what the allocator has thrown
+    std::exception_ptr error_;  // the allocator's latest exception, which check() rethrows
 };
 
 } // namespace bmqc

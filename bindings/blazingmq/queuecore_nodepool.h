@@ -12,9 +12,9 @@
 
 namespace queuecore::blazingmq {
 
-// Allocates nodes in slabs, and frees a slab when its last node comes back. Slabs grow with the number of
-// nodes, so a short queue stays small. One empty slab is kept, so a queue in balance allocates nothing.
-// NODE has a member `NODE* next`, and is never destructed.
+// Allocates nodes in slabs, and frees a slab when its last node is released. Slab sizes grow with the number of nodes,
+// so a short queue uses little memory. The pool keeps one empty slab, so that a queue in a steady state allocates
+// nothing. NODE must have a member `NODE* next`, and its destructor is never called.
 template <typename NODE>
 class NodePool {
   public:
@@ -63,7 +63,7 @@ class NodePool {
         capacity_ += slots;
         return slab;
     }
-    // Of two empty slabs, the larger one stays.
+    // If there are now two empty slabs, keep the larger one.
     void retire(Slab* slab) {
         unlink(slab);
         slab->released = nullptr;

@@ -46,14 +46,14 @@
 
 namespace queuecore::blazingmq {
 
-// In the place of a map's hash, this tag selects our class.
+// Passing this tag instead of a hash selects our specialization.
 template <typename HASH>
 struct LinearHashing;
 
 template <typename KEY, typename VALUE, typename HASH, typename VALUE_TYPE>
 using LinearHashMap = BloombergLP::bmqc::OrderedHashMap<KEY, VALUE, LinearHashing<HASH>, VALUE_TYPE>;
 
-// mqbs_datastore.h and mqbs_virtualstorage.h in this folder check with this that the broker gets our class.
+// mqbs_datastore.h and mqbs_virtualstorage.h in this directory use this to check that the broker gets our class.
 template <typename MAP, typename = void>
 inline constexpr bool isLinearHashMap = false;
 template <typename MAP>
@@ -70,15 +70,16 @@ class DataStoreRecordKeyHashAlgo;
 }
 namespace bmqc {
 
-// Our class is a specialization of BlazingMQ's, because only those may create BlazingMQ's iterators.
+// Our class specializes BlazingMQ's template, because only its specializations may construct BlazingMQ's iterators.
 //
 // Each element is in a circular list, which gives the order of iteration, and in the chain of its bucket. Nodes never
 // move, so an iterator is valid until its element is erased. The list has one more node, end(), which has no value yet.
 //
-// A chain has the same order as the list. Messages mostly leave oldest first, so an erase usually finds its key at once.
+// A chain has the same order as the list. Messages are usually erased oldest first, so an erase tends to find its key
+// at the head of the chain.
 //
-// A call that throws changes no element and no iterator. What the broker does not use is left out: assignment, erasing a
-// range, all that shows buckets, and elements that are only a key.
+// A call that throws changes no element and invalidates no iterator. Features that the broker does not use are omitted:
+// assignment, range erase, the bucket interface, and key-only elements.
 template <typename KEY, typename VALUE, typename HASH, typename VALUE_TYPE>
 class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALUE_TYPE> {
   public:
@@ -96,7 +97,7 @@ class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALU
           buckets_(allocator_) {
         join(end_, end_);
     }
-    // The number of buckets is ignored: there is no rehash to avoid.
+    // The number of buckets is ignored, because there is no full rehash to avoid.
     explicit OrderedHashMap(std::size_t, bslma::Allocator* allocator = nullptr) : OrderedHashMap(allocator) {}
     OrderedHashMap(const OrderedHashMap& other, bslma::Allocator* allocator = nullptr) : OrderedHashMap(allocator) {
         for (const value_type& value : other) insert(value);
@@ -118,8 +119,8 @@ class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALU
     bool empty() const { return size_ == 0; }
     allocator_type get_allocator() const { return allocator_; }
 
-    // Adds a last element, unless its key is present. The element takes the node of end(), so a consumer that has caught
-    // up and holds the old end() now holds the new message. No other member changes end().
+    // Appends an element, unless its key is present. The element takes over the node of end(), so the end() that a
+    // caught-up consumer has saved now refers to the new message. No other member function changes end().
     bsl::pair<iterator, bool> insert(const value_type& value) {
         Link*& bucket = buckets_.forHash(HASH()(value.first));
         const Position position = search(bucket, value.first);
@@ -139,7 +140,7 @@ class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALU
         return {iterator(link), true};
     }
 
-    // Adds a first element, unless its key is present.
+    // Prepends an element, unless its key is present.
     bsl::pair<iterator, bool> rinsert(const value_type& value) {
         Link*& bucket = buckets_.forHash(HASH()(value.first));
         if (Link* const present = search(bucket, value.first).link) return {iterator(present), false};
@@ -190,10 +191,10 @@ class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALU
     static_assert(sizeof(Link) == 3 * sizeof(void*) && sizeof(iterator) == sizeof(void*),
                   "queuecore does not support this BlazingMQ: its links or iterators have other fields");
 
-    // Enough that a walk along the list, as in a purge, mostly reads consecutive memory.
+    // Blocks are large enough that a traversal of the list, as in a purge, mostly reads consecutive memory.
     static constexpr int MAX_NODES_PER_ALLOCATION = 1024;
 
-    // A place in a chain. If the key is missing, `link` is null and `previous` is the chain's last link.
+    // A position in a chain. If the key is missing, `link` is null and `previous` is the chain's last link.
     struct Position {
         Link* previous;
         Link* link;
@@ -233,7 +234,7 @@ class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALU
         join(link, end_->nextInList());
         join(end_, link);
     }
-    // The element must have left its chain.
+    // The element must already be unlinked from its chain.
     void destroyElement(Link* link) {
         join(link->prevInList(), link->nextInList());
         --size_;
@@ -248,8 +249,9 @@ class OrderedHashMap<KEY, VALUE, queuecore::blazingmq::LinearHashing<HASH>, VALU
     Buckets buckets_;
 };
 
-// The maps that we replace. The hash selects them, not the key: the client library has maps of GUIDs too, with the default
-// hash, and may be compiled without this header. Two definitions of one type would break the program.
+// These are the maps that we replace. They are selected by hash rather than by key, because the client library also has
+// maps of GUIDs, with the default hash, and may be compiled without this header. Replacing those would violate the
+// one-definition rule.
 
 template <typename KEY, typename VALUE, typename VALUE_TYPE>
 class OrderedHashMap<KEY, VALUE, bslh::Hash<bmqt::MessageGUIDHashAlgo>, VALUE_TYPE>

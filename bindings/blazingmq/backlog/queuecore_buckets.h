@@ -16,8 +16,8 @@ namespace queuecore::blazingmq {
 // The low bits of a hash select the bucket. To grow from n buckets to 2n, we split the buckets 0 to n - 1 in turn: one
 // more bit of the hash decides whether a link stays in bucket i or moves to the new bucket n + i.
 //
-// Each doubling has an array of its own, a segment, so no bucket is ever copied. A new segment is not zeroed, since that
-// would be a stall too: a bucket is first written by the split that creates it.
+// Each doubling allocates its own array, called a segment, so no bucket is ever copied. Zeroing a new segment would
+// also cause a stall, so each bucket is initialized by the split that creates it.
 template <typename LINK>
 class Buckets {
   public:
@@ -67,7 +67,7 @@ class Buckets {
         at(size_++) = moves.first;
     }
 
-    // Empties the buckets. Their number stays.
+    // Empties all buckets, without changing their number.
     void clear() {
         std::fill_n(initial_, INITIAL, nullptr);
         for (std::size_t start = INITIAL; start < size_; start *= 2) {
@@ -78,7 +78,7 @@ class Buckets {
   private:
     static constexpr std::size_t INITIAL = 16;
     static_assert((INITIAL & (INITIAL - 1)) == 0, "segments start at powers of two");
-    // A split reads old links, which have left the processor's cache. We ask for them this many splits earlier.
+    // A split reads old links that are no longer in the CPU cache, so they are prefetched this many splits ahead.
     static constexpr std::size_t PREFETCH_DISTANCE = 8;
     static_assert(PREFETCH_DISTANCE < INITIAL, "a split may only look ahead to buckets that exist");
 

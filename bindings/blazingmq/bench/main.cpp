@@ -1,14 +1,13 @@
-// Measures what a message costs in the drop-in for BlazingMQ's map, beside our reimplementation of the
-// original. Both do what the broker does: check for a duplicate, insert, find the message when it is
-// acknowledged, erase, and call gc() now and then. 1,000 messages are live, and the number of entries is
-// steady.
+// Compares the per-message cost of the drop-in for BlazingMQ's map with that of our reimplementation of the original.
+// Both run the broker's sequence: check for a duplicate, insert, find the message when it is acknowledged, erase it,
+// and call gc() periodically. 1,000 messages are live, and the number of entries is constant.
 //
-//   tight     message after message
-//   between   with other work between two messages, as in a broker: 256 random cache lines in 64 MB. Only the
-//             calls of the map are timed
+//   tight     processes messages back to back
+//   between   touches 256 random cache lines in 64 MB between messages, to imitate a broker's other work. Only the
+//             map's calls are timed
 //
-// patterns.hpp has the other ways in which the broker uses the map. The maps take turns, and the results
-// are medians.
+// patterns.hpp covers the broker's other access patterns. The maps are measured alternately, and the results are
+// medians.
 #include "../../../tests/harness/median.hpp"
 #include "patterns.hpp"
 
@@ -31,7 +30,7 @@ void other_work() {
     }
 }
 
-// What two readings of the clock in a row are apart.
+// Returns the overhead of reading the clock, measured as the interval between two consecutive readings.
 double reading_ns() {
     std::vector<double> readings;
     for (int i = 0; i < 10'000; ++i) {
@@ -95,7 +94,7 @@ void compare(const Pattern& pattern, const Add& add) {
     std::vector<double> ours, theirs, ratios;
     DropIn drop_in(pattern.window);
     Reimplementation reimplementation(pattern.window);
-    // The first turn fills the pools.
+    // The first round warms up the memory pools.
     pattern.run(drop_in);
     pattern.run(reimplementation);
     drop_in.allocator.allocations = 0;

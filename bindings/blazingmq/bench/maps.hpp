@@ -1,4 +1,4 @@
-// The two maps of the benchmark, behind the calls that the broker makes.
+// Adapts the two benchmarked maps to the calls that the broker makes.
 #pragma once
 
 #include "../../../cpp-example/history/blazingmq_map.hpp"

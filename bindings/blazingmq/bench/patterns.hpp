@@ -1,5 +1,5 @@
-// How the broker uses its map, apart from the steady flow. Each `run` leaves the map empty, and returns
-// nanoseconds per message.
+// The broker's access patterns other than the steady flow. Each `run` leaves the map empty, and returns the time per
+// message in nanoseconds.
 #pragma once
 
 #include "maps.hpp"
@@ -32,7 +32,7 @@ struct Broadcast {
     }
 };
 
-// A proxy remembers nothing. It gets `size` messages in a burst, and then they are acknowledged.
+// A proxy remembers no keys. It receives a burst of `size` messages, which are then acknowledged.
 struct Proxy {
     static constexpr const char* name = "proxy";
     static constexpr std::int64_t window = 0;
@@ -50,7 +50,7 @@ struct Proxy {
     }
 };
 
-// `size` messages pile up, and the queue is purged. The time includes the calls of gc() that free the memory.
+// A queue accumulates `size` messages and is then purged. The time includes the calls of gc() that free the memory.
 struct Backlog {
     static constexpr const char* name = "backlog";
     static constexpr std::int64_t window = five_minutes;

@@ -1,5 +1,5 @@
-// The drop-in for BlazingMQ in the patterns of a broker: how often it allocates, what memory it keeps, and
-// times that are out of order.
+// Tests the BlazingMQ drop-in with a broker's access patterns: how often it allocates, how much memory it retains, and
+// how it handles timestamps that are out of order.
 #include "../../../tests/harness/check.h"
 
 #include <bmqc_orderedhashmapwithhistory.h>
@@ -82,7 +82,7 @@ void messages_that_stay_do_not_pin_a_slab_each() {
   CHECK(allocator.bytes < map.size() * kib / 2);
 }
 
-// The broker calls gc() after each batch of events, also one without a new message.
+// The broker calls gc() after each batch of events, even one without a new message.
 void frequent_gc_and_missing_times_cost_no_memory() {
   const auto bytes = [](bool calls_gc, bool has_missing_times) {
     Allocator allocator;

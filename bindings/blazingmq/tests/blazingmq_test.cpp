@@ -1,5 +1,6 @@
-// The drop-in for BlazingMQ's bmqc::OrderedHashMapWithHistory: what its users rely on, thousands of random operations
-// against a simple model, copies that throw, and allocators that run out of memory at every point.
+// Tests the drop-in for BlazingMQ's bmqc::OrderedHashMapWithHistory: the behaviour that its callers rely on, thousands
+// of random operations compared with a simple model, copy constructors that throw, and allocation failures at every
+// point.
 #include "../../../tests/harness/check.h"
 
 #include <bmqc_orderedhashmapwithhistory.h>
@@ -18,7 +19,7 @@ namespace {
 
 struct OutOfMemory {};
 
-// Can run out of memory, and checks that it gets back what it has returned.
+// An allocator that can run out of memory, and checks that every block is freed.
 struct Allocator : bslma::Allocator {
   ~Allocator() override { CHECK(blocks.empty()); }
   void* allocate(std::size_t size) override {
@@ -34,7 +35,7 @@ struct Allocator : bslma::Allocator {
   unsigned left = -1;
 };
 
-// A value whose copies can throw. Counts its objects.
+// A value whose copy constructor can throw, and that counts its live instances.
 struct Value {
   static inline int objects = 0;
   static inline bool throws = false;
@@ -76,7 +77,7 @@ void a_live_key_is_inserted_once_and_a_historical_key_again() {
   CHECK(map.size() == 0 && map.historySize() == 1 && map.empty());
   CHECK(map.find(1) == map.end() && map.count(1) == 0 && map.isInHistory(1));
   map.erase(add(map, 1, 105));
-  // The window starts again.
+  // Reinserting a key restarts its deduplication window.
   CHECK(map.gc(114) == 0 && map.isInHistory(1));
   CHECK(map.gc(115) == 1 && map.historySize() == 0);
 }
@@ -101,14 +102,14 @@ void erase_keeps_history_unless_the_given_time_is_past_the_window() {
   CHECK(map.size() == 8);
   map.erase(map.find(1));
   map.erase(map.find(2), 2);
-  map.erase(map.find(3), 3);  // An earlier time than that of the last insert.
+  map.erase(map.find(3), 3);  // This time precedes the latest insert.
   CHECK(map.isInHistory(1) && map.isInHistory(2) && map.isInHistory(3) && map.historySize() == 3);
   map.erase(map.find(4), 5);
   CHECK(!map.isInHistory(4) && map.historySize() == 3);
   CHECK(map.gc(100) == 3 && map.size() == 4);
 }
-
-// Also if the time of a call is a little behind that of an earlier one, whatever the order of the erases.
+// A call's timestamp may be slightly behind an earlier call's, and the erases may come in any order.
+// This also holds if a call's timestamp is slightly behind an earlier call's, regardless of the order of the erases.
 void gc_removes_every_key_whose_time_has_come() {
   for (const bool is_backward : {false, true}) {
     Allocator allocator;
@@ -172,7 +173,7 @@ void iterators_stay_valid_and_follow_the_order_of_insertion() {
   Map map(10, &allocator);
   std::vector<Map::iterator> all;
   for (Key key = 0; key < 5000; ++key) all.push_back(add(map, key, key));
-  // Every other one goes, while iterating.
+  // Erase every other message while iterating.
   for (Map::iterator next = map.begin(); next != map.end();) {
     const Map::iterator current = next++;
     if (current->first % 2) map.erase(current);
@@ -205,7 +206,7 @@ void keys_of_16_bytes_and_the_default_allocator_work() {
   CHECK(map.find(one)->second == "one" && map.find(two)->second == "two");
 }
 
-// The map, and what is known about it. Keys that have expired may be in the history or not, until gc().
+// The map together with a model of its contents. Until gc() runs, an expired key may or may not be in the history.
 struct MapAndModel {
   static constexpr Map::TimeType window = 100;
   Map map;
@@ -300,10 +301,10 @@ void random_operations_agree_with_a_simple_model() {
     }
     CHECK(failures > 10);
   }
-  Value::throws = false;  // The last step may have set it: the steps depend on the map's random hash seed.
+  Value::throws = false;  // The last step may have set this, because steps depend on the map's random hash seed.
 }
 
-// Runs a call again and again, with an allocator that runs out one block later each time, until it succeeds.
+// Repeats a call until it succeeds, with an allocator that fails one allocation later each time.
 template <class Call, class Check>
 unsigned at_every_point(Allocator& allocator, Call call, Check unchanged) {
   for (unsigned blocks = 0;; ++blocks) {

@@ -1,5 +1,5 @@
-// Our bmqc::OrderedHashMap: random operations against a simple model, with allocations that fail, and the work of an
-// insert, counted in hashes, comparisons and written bytes.
+// Tests our bmqc::OrderedHashMap by comparing random operations with a simple model, including failing allocations. It
+// also checks the cost of an insert, counted in hashes, comparisons and bytes written.
 #include "../../../../tests/harness/check.h"
 #include "../../../../tests/harness/sample.hpp"
 
@@ -20,7 +20,7 @@ namespace {
 
 struct OutOfMemory {};
 
-// Can run out of memory, fills new blocks with garbage, and checks that all blocks come back.
+// An allocator that can run out of memory, fills new blocks with garbage, and checks that all blocks are freed.
 struct Allocator : bslma::Allocator {
   static constexpr char GARBAGE = 0x5a;
   ~Allocator() override { CHECK(blocks.empty()); }
@@ -39,7 +39,7 @@ struct Allocator : bslma::Allocator {
   std::size_t left = SIZE_MAX;
 };
 
-// Counts its uses. Equal keys differ in their bytes, as keys with padding do.
+// A key that counts its hashes and comparisons. Equal keys differ in their bytes, as keys with padding do.
 struct Key {
   static inline std::size_t uses = 0;
   std::uint64_t hash() const { return ++uses, number; }

@@ -1,5 +1,5 @@
-// The names that our header of the same name needs from BlazingMQ's. The OTHER_ macros in this folder imitate a
-// BlazingMQ whose types have changed.
+// Declares the names that our header of the same name requires from BlazingMQ's. The OTHER_ macros in this directory
+// imitate a version of BlazingMQ whose types have changed.
 #pragma once
 #include <functional>
 #include <type_traits>
