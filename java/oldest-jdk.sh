@@ -11,10 +11,10 @@ default=${JAVA_HOME:-$(dirname "$(dirname "$(realpath "$(command -v java)")")")}
 candidates=("$default" "$(dirname "$default")"/* /usr/lib/jvm/*)
 [[ -z ${JDK:-} ]] || candidates=("$JDK")
 oldest='' oldest_version=0
-for folder in "${candidates[@]}"; do
-    version=$(major_version "$folder")
+for directory in "${candidates[@]}"; do
+    version=$(major_version "$directory")
     if ((${version:-0} >= 17 && (oldest_version == 0 || version < oldest_version))); then
-        oldest=$folder oldest_version=$version
+        oldest=$directory oldest_version=$version
     fi
 done
 

@@ -36,7 +36,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The same sources give the same jars. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
-    <!-- scripts/build-java.sh puts the native library here, in a folder for its platform. -->
+    <!-- scripts/build-java.sh puts the native library here, in a directory for its platform. -->
     <native.dir>${maven.multiModuleProjectDirectory}/../target/java/native</native.dir>
     <!-- Otherwise the agent's jar is made from the last one, and keeps its old classes and libraries. -->
     <maven.jar.forceCreation>true</maven.jar.forceCreation>

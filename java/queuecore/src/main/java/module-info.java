@@ -1,4 +1,4 @@
-/** A memory counter with a limit, for any number of threads. */
+/** A thread-safe memory tracker that enforces a limit and applies backpressure to producers. */
 module org.queuecore {
     exports org.queuecore;
 

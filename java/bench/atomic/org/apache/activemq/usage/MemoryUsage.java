@@ -3,8 +3,8 @@ package org.apache.activemq.usage;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Our reimplementation of ActiveMQ's pull request 2671, with one {@code AtomicLong} per level: a thread takes the lock only if
- * it changes the percentage. The benchmark puts it before the original on the class path.
+ * Our reimplementation of ActiveMQ's pull request 2671. It has one {@code AtomicLong} per level, and a thread takes the
+ * lock only if it changes the percentage. The benchmark puts this class ahead of the original on the class path.
  */
 public class MemoryUsage extends Usage<MemoryUsage> {
     /** The pull request calls ActiveMQ's {@code caclPercentUsage}, which also divides by the step of the percentage. */

@@ -14,8 +14,8 @@ import java.nio.file.StandardOpenOption;
  * class loaders load the same file.
  */
 final class LibraryCopy {
-    private static final String FOLDER_PROPERTY = "queuecore.tmpdir";
-    private static final String DEFAULT_FOLDER_PROPERTY = "java.io.tmpdir";
+    private static final String DIRECTORY_PROPERTY = "queuecore.tmpdir";
+    private static final String DEFAULT_DIRECTORY_PROPERTY = "java.io.tmpdir";
     private static final String PREFIX = "queuecore-jni-copy-";
     /**
      * The age at which a leftover copy may be deleted. A newer one may belong to a process that is about to load it.
@@ -32,34 +32,34 @@ final class LibraryCopy {
      * @throws UnsatisfiedLinkError if either step fails; the message tells the user how to choose another directory
      */
     static void load(InputStream library, String suffix) {
-        String property = folderProperty();
-        Path folder = Path.of(System.getProperty(property));
+        String property = directoryProperty();
+        Path directory = Path.of(System.getProperty(property));
         try {
-            copyAndLoad(library, folder, suffix);
+            copyAndLoad(library, directory, suffix);
         } catch (IOException e) {
-            throw failure("cannot copy the native library to " + property + ": " + e, folder, e);
+            throw failure("cannot copy the native library to " + property + ": " + e, directory, e);
         } catch (UnsatisfiedLinkError e) {
-            throw failure(e.getMessage(), folder, e);
+            throw failure(e.getMessage(), directory, e);
         }
     }
 
-    private static String folderProperty() {
+    private static String directoryProperty() {
         try {
-            return System.getProperty(FOLDER_PROPERTY, "").isEmpty() ? DEFAULT_FOLDER_PROPERTY : FOLDER_PROPERTY;
+            return System.getProperty(DIRECTORY_PROPERTY, "").isEmpty() ? DEFAULT_DIRECTORY_PROPERTY : DIRECTORY_PROPERTY;
         } catch (SecurityException e) {
             // A security policy should not have to grant access to an optional property that the application does not
             // set.
-            return DEFAULT_FOLDER_PROPERTY;
+            return DEFAULT_DIRECTORY_PROPERTY;
         }
     }
 
-    private static void copyAndLoad(InputStream library, Path folder, String suffix) throws IOException {
+    private static void copyAndLoad(InputStream library, Path directory, String suffix) throws IOException {
         // In a fresh ActiveMQ installation, the temporary directory does not exist yet. Check before creating it,
         // because Java 11's createDirectories fails on a symbolic link to a directory (JDK-8294193).
-        if (!Files.isDirectory(folder)) {
-            Files.createDirectories(folder);
+        if (!Files.isDirectory(directory)) {
+            Files.createDirectories(directory);
         }
-        Path copy = Files.createTempFile(folder, PREFIX, suffix);
+        Path copy = Files.createTempFile(directory, PREFIX, suffix);
         try {
             // Write into the existing file, which only its owner can access. Files.copy would replace it with a file
             // that has the default permissions.
@@ -69,7 +69,7 @@ final class LibraryCopy {
             System.load(copy.toAbsolutePath().toString());
         } finally {
             if (!copy.toFile().delete()) {
-                deleteStaleCopies(folder);
+                deleteStaleCopies(directory);
             }
         }
     }
@@ -78,8 +78,8 @@ final class LibraryCopy {
      * Deletes the copies that earlier processes left behind. Windows cannot delete a loaded library, so a process there
      * cannot remove its own copy.
      */
-    private static void deleteStaleCopies(Path folder) {
-        File[] files = folder.toAbsolutePath().toFile().listFiles();
+    private static void deleteStaleCopies(Path directory) {
+        File[] files = directory.toAbsolutePath().toFile().listFiles();
         if (files == null) {
             return;
         }
@@ -90,8 +90,8 @@ final class LibraryCopy {
         }
     }
 
-    private static Error failure(String reason, Path folder, Throwable cause) {
-        return (Error) new UnsatisfiedLinkError(reason + ". If " + folder + " is read-only or mounted noexec, add -D" + FOLDER_PROPERTY
-                + "=FOLDER with a folder that is writable and allows execution").initCause(cause);
+    private static Error failure(String reason, Path directory, Throwable cause) {
+        return (Error) new UnsatisfiedLinkError(reason + ". If " + directory + " is read-only or mounted noexec, add -D"
+                + DIRECTORY_PROPERTY + "=DIRECTORY with a directory that is writable and allows execution").initCause(cause);
     }
 }

@@ -8,10 +8,11 @@ import java.lang.invoke.VarHandle.AccessMode;
 import java.lang.reflect.Field;
 
 /**
- * Access to native memory by its address: with {@code java.lang.foreign} in Java 22 and later, before that with
- * {@code sun.misc.Unsafe}. A {@code ByteBuffer} would take twice as long, since it checks its bounds.
+ * Accesses native memory by address, with {@code java.lang.foreign} from Java 22 on and with {@code sun.misc.Unsafe}
+ * before that. A {@code ByteBuffer} would take twice as long because of its bounds checks.
  *
- * <p>The handles are constants, so an access is compiled to one instruction. They are looked up by name, since this class is compiled for Java 11.
+ * <p>The handles are constants, so the JIT compiler reduces an access to one instruction. They are looked up by name,
+ * because this class is compiled for Java 11.
  */
 final class Memory {
     private static final MethodHandle GET_INT;
@@ -66,8 +67,9 @@ final class Memory {
     }
 
     /**
-     * Returns an address that is a multiple of 64 and below 2^62 as it is. The shifts prove to the compiler that the fields after
-     * it are aligned and within the segment, so that {@code java.lang.foreign} checks neither at each access.
+     * Returns the address unchanged, provided that it is a multiple of 64 and below 2^62. The shifts prove to the JIT
+     * compiler that fields at that address are aligned and within the segment, so that {@code java.lang.foreign} can
+     * omit both checks from each access.
      */
     static long aligned(long address) {
         return address << 2 >>> 8 << 6;
@@ -113,7 +115,7 @@ final class Memory {
         }
     }
 
-    /** The compiler does not know that these methods throw nothing but errors of the virtual machine. */
+    /** Method handles declare {@code Throwable}, although these ones can only throw errors of the JVM. */
     private static Error impossible(Throwable e) {
         return e instanceof Error ? (Error) e : new AssertionError(e);
     }

@@ -7,13 +7,14 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The native library. It is the first of these:
+ * Loads the native library, from the first of these sources that applies:
  *
  * <ol>
- * <li>the file that the system property {@code queuecore.library} names. Only one class loader of a JVM can load a file
- * <li>the one in the jar. Each class loader loads a temporary copy, in the folder that the system property {@code queuecore.tmpdir}
- *     names, or else in {@code java.io.tmpdir}
- * <li>{@code libqueuecore_jni.so} in {@code java.library.path}, if the jar has none for this platform
+ * <li>The file that the system property {@code queuecore.library} names. Only one class loader per JVM can load a given
+ *     file.
+ * <li>The library in the jar. Each class loader loads its own temporary copy, from the directory that the system
+ *     property {@code queuecore.tmpdir} names, or else from {@code java.io.tmpdir}.
+ * <li>{@code libqueuecore_jni.so} in {@code java.library.path}, if the jar has no library for this platform.
  * </ol>
  *
  * <p>The released jar has libraries for x86-64 and aarch64: for Linux with glibc or musl and, for development, for macOS.
@@ -23,15 +24,16 @@ public final class NativeLibrary {
     private static volatile String source;
 
     /**
-     * The initializer of {@link Native} loads the library, so it must not wait for a virtual thread that has lost its carrier inside
-     * {@link #loadUnlessLoaded}. A thread keeps its carrier in this initializer, and after a success nobody takes the monitor again.
+     * Makes the first attempt to load the library. The initializer of {@link Native} loads the library too, and must
+     * not wait for a virtual thread that was unmounted inside {@link #loadUnlessLoaded}. A class initializer pins its
+     * thread to the carrier, which rules that out, and after a successful attempt no thread takes the monitor again.
      */
     private static final class FirstAttempt {
         static {
             try {
                 loadUnlessLoaded();
             } catch (RuntimeException | Error e) {
-                // The caller tries again, and gets the error then.
+                // The caller retries, and receives the error from that attempt.
             }
         }
 
@@ -41,8 +43,9 @@ public final class NativeLibrary {
     }
 
     /**
-     * Trackers make one attempt together, in this initializer. If each tried again, a virtual thread could lose its carrier inside
-     * {@link #loadUnlessLoaded}, while threads that create a tracker in an initializer of their own keep all carriers and wait for it.
+     * Makes a single attempt on behalf of all trackers. If each tracker retried, a virtual thread could be unmounted
+     * inside {@link #loadUnlessLoaded}, while threads that create a tracker in their own class initializers pinned all
+     * carriers and waited for it.
      */
     private static final class AttemptOfTrackers {
         static final UnsatisfiedLinkError FAILURE = attempt();
@@ -54,7 +57,7 @@ public final class NativeLibrary {
             } catch (UnsatisfiedLinkError e) {
                 return e;
             } catch (RuntimeException | Error e) {
-                return null; // A full heap or stack can pass, so the caller tries again.
+                return null; // A full heap or stack may be temporary, so let the caller retry.
             }
         }
     }
@@ -63,9 +66,9 @@ public final class NativeLibrary {
     }
 
     /**
-     * Loads the library, unless it is loaded.
+     * Loads the library, unless it is already loaded.
      *
-     * @throws UnsatisfiedLinkError if it is missing, or does not work on this system; each call tries again
+     * @throws UnsatisfiedLinkError if the library is missing or does not work on this system; each call retries
      */
     public static void load() {
         FirstAttempt.once();
@@ -74,7 +77,10 @@ public final class NativeLibrary {
         }
     }
 
-    /** The same for a new tracker. After a failure it repeats the error, until a call of {@link #load} has succeeded. */
+    /**
+     * Loads the library for a new tracker. After a failure, this method rethrows the error until a call of
+     * {@link #load} has succeeded.
+     */
     static void loadForTracker() {
         UnsatisfiedLinkError failure = source == null ? AttemptOfTrackers.FAILURE : null;
         if (failure != null) {
@@ -116,9 +122,9 @@ public final class NativeLibrary {
         }
     }
 
-    /** Returns the path of the library for the first of these platforms that the jar has one for. */
+    /** Returns the resource path of the library for the first of these platforms that the jar supports. */
     static Optional<String> resourceFor(List<String> platforms) {
-        // No stream: if the heap is full while its classes are initialized, they stay broken for the whole JVM.
+        // Avoid streams: if the heap is full while their classes are initialized, they stay unusable in the whole JVM.
         for (String platform : platforms) {
             if (isInJar(platform)) {
                 return Optional.of(resource(platform));
@@ -156,7 +162,7 @@ public final class NativeLibrary {
     }
 
     /**
-     * Returns where the library is from.
+     * Returns where the library was loaded from.
      *
      * @return a file, a path in the jar, or "java.library.path"; null before it is loaded
      */

@@ -5,7 +5,7 @@ import java.util.concurrent.CompletableFuture;
 /**
  * A low-watermark notification: the request behind one {@link UsageTracker#whenBelow} future. The dispatcher of
  * {@link Notices} passes it to a pool thread, which calls {@link #run} to complete or cancel the future. Running a
- * notice twice is harmless, because a future keeps its first outcome.
+ * notification twice is harmless, because a future keeps its first outcome.
  */
 final class Notice extends AsyncRequest implements Runnable {
     private static final CallbackPool POOL = new CallbackPool("queuecore-when-below", Notices.MOST_THREADS);
@@ -22,7 +22,7 @@ final class Notice extends AsyncRequest implements Runnable {
 
     @Override
     void handOver() {
-        // Remove the notice only afterwards, so that the next sweep retries it if the pool runs out of memory.
+        // Remove the request only afterwards, so that the next sweep retries it if the pool runs out of memory.
         if (Notices.isPending(this)) {
             POOL.execute(this);
             Notices.remove(this);

@@ -1,28 +1,29 @@
 package org.queuecore;
 
 /**
- * The processor on which each thread was last seen. Java does not know it; native calls return it.
+ * Caches the CPU on which each thread last ran, so that {@link Counter} can choose a shard. Java cannot query the
+ * current CPU, so the native slow path reports it.
  *
- * <p>An old entry costs time, but does no harm: two processors then use the same word of a tracker. When they collide on it, a native
- * call follows, and corrects the entry. On aarch64 without rseq, that can take several hundred calls. Threads whose numbers
- * differ by a multiple of {@link #THREADS} share an entry.
+ * <p>A stale entry only costs performance, because two CPUs then use the same shard. When they contend on it, the
+ * resulting native call corrects the entry. On aarch64 without rseq, that can take several hundred calls. Threads whose
+ * IDs differ by a multiple of {@link #THREADS} share an entry.
  */
 final class Processors {
     private static final int THREADS = 1 << 16;
-    private static final byte[] PROCESSORS = new byte[THREADS];
+    private static final byte[] CPUS = new byte[THREADS];
 
     private Processors() {
     }
 
-    /** Returns the number of the current thread's processor, or its lowest bits. */
+    /** Returns the cached CPU number of the calling thread, truncated to a byte. */
     static int current() {
-        return PROCESSORS[thread()];
+        return CPUS[thread()];
     }
 
-    static void setCurrent(int processor) {
-        // No write if nothing changes: other threads read the same cache line.
-        if (PROCESSORS[thread()] != (byte) processor) {
-            PROCESSORS[thread()] = (byte) processor;
+    static void setCurrent(int cpu) {
+        // Skip a redundant write, which would invalidate a cache line that other threads read.
+        if (CPUS[thread()] != (byte) cpu) {
+            CPUS[thread()] = (byte) cpu;
         }
     }
 

@@ -30,7 +30,7 @@ class AdmitTest {
     }
 
     @Test
-    void whenBelowCompletesAtItsMark() throws Exception {
+    void whenBelowCompletesAtItsPercentage() throws Exception {
         assertTrue(tracker.whenBelow(1).isDone());
         assertThrows(IllegalArgumentException.class, () -> tracker.whenBelow(0));
         tracker.increase(100);

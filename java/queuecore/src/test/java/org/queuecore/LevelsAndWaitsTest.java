@@ -68,8 +68,8 @@ class LevelsAndWaitsTest {
             tracker.increase(change);
             usage += change;
             long percent = usage * 100 / LIMIT;
-            for (int mark : new int[] {-1, 0, 30, 70, 100, 110, 130, Integer.MAX_VALUE}) {
-                assertEquals(percent < mark, tracker.isBelow(mark));
+            for (int threshold : new int[] {-1, 0, 30, 70, 100, 110, 130, Integer.MAX_VALUE}) {
+                assertEquals(percent < threshold, tracker.isBelow(threshold));
             }
             if (i > 300_000) {
                 assertEquals(percent, tracker.percent());

@@ -27,70 +27,71 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** Tests how the jar's native library is copied to a temporary file and loaded from there. */
 class LibraryCopyTest {
-    private static final String CURE = "-Dqueuecore.tmpdir=";
+    private static final String WORKAROUND = "-Dqueuecore.tmpdir=";
 
     @TempDir
-    private Path folder;
+    private Path directory;
 
     /** Returns a path whose parent is a regular file, so that not even root can create a directory there. */
-    private Path unwritableFolder() throws IOException {
-        return Files.createFile(folder.resolve("file")).resolve("tmp");
+    private Path unwritableDirectory() throws IOException {
+        return Files.createFile(directory.resolve("file")).resolve("tmp");
     }
 
     private List<String> files() {
-        return List.of(folder.toFile().list());
+        return List.of(directory.toFile().list());
     }
 
     @Test
     @DisabledOnOs(OS.WINDOWS)
-    void theFolderMayBeALink() throws Exception {
-        Path link = Files.createSymbolicLink(folder.resolve("link"), Files.createDirectory(folder.resolve("real")));
+    void theDirectoryMayBeALink() throws Exception {
+        Path link = Files.createSymbolicLink(directory.resolve("link"), Files.createDirectory(directory.resolve("real")));
         SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + link);
     }
 
     @Test
     @DisabledOnOs(OS.WINDOWS)
     void theCopyIsPrivate() throws Exception {
-        SeparateJvm.run(WatchedCopy.class, "-Djava.io.tmpdir=" + folder);
+        SeparateJvm.run(WatchedCopy.class, "-Djava.io.tmpdir=" + directory);
         assertEquals(List.of(), files(), "after a failed copy");
     }
 
     @Test
     @DisabledOnOs(OS.WINDOWS)
     void noCopyRemains() throws Exception {
-        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + folder);
+        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + directory);
         assertEquals(List.of(), files());
     }
 
     @Test
     @EnabledOnOs(OS.WINDOWS)
     void aLaterProcessDeletesOnlyStaleCopies() throws Exception {
-        SeparateJvm.run(TwoClassLoaders.class, CURE + folder);
+        SeparateJvm.run(TwoClassLoaders.class, WORKAROUND + directory);
         List<String> copies = files();
         assertEquals(2, copies.size(), copies.toString());
-        Path stale = Files.setLastModifiedTime(folder.resolve(copies.get(0)), FileTime.fromMillis(1000));
-        Path recent = folder.resolve(copies.get(1));
-        Path foreign = Files.setLastModifiedTime(Files.createFile(folder.resolve("queuecore_jni.dll")), FileTime.fromMillis(1000));
-        SeparateJvm.run(TwoClassLoaders.class, CURE + folder);
+        Path stale = Files.setLastModifiedTime(directory.resolve(copies.get(0)), FileTime.fromMillis(1000));
+        Path recent = directory.resolve(copies.get(1));
+        Path foreign = Files.setLastModifiedTime(Files.createFile(directory.resolve("queuecore_jni.dll")), FileTime.fromMillis(1000));
+        SeparateJvm.run(TwoClassLoaders.class, WORKAROUND + directory);
         assertFalse(Files.exists(stale), "the stale copy exists");
         assertTrue(Files.exists(recent), "the recent copy exists");
         assertTrue(Files.exists(foreign), "the user's file exists");
     }
 
     @Test
-    void aFailedWriteNamesTheCure() throws Exception {
-        SeparateJvm.run(FailedWrite.class, "-Djava.io.tmpdir=" + unwritableFolder());
+    void aFailedWriteNamesTheWorkaround() throws Exception {
+        SeparateJvm.run(FailedWrite.class, "-Djava.io.tmpdir=" + unwritableDirectory());
     }
 
     /** Simulates a noexec mount with an invalid library file, since both make {@code System.load} fail. */
     @Test
-    void aFailedLoadNamesTheCure() throws Exception {
+    void aFailedLoadNamesTheWorkaround() throws Exception {
         SeparateJvm.run(FailedLoad.class);
     }
 
     @Test
-    void theCureWorksWithTwoClassLoaders() throws Exception {
-        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + unwritableFolder(), CURE + folder.resolve("new/folder"));
+    void theWorkaroundWorksWithTwoClassLoaders() throws Exception {
+        SeparateJvm.run(TwoClassLoaders.class, "-Djava.io.tmpdir=" + unwritableDirectory(),
+                WORKAROUND + directory.resolve("new/directory"));
     }
 
     @Test
@@ -148,13 +149,13 @@ class LibraryCopyTest {
 
     static final class FailedWrite {
         public static void main(String[] arguments) {
-            LinkFailure.expectInEachUse(CURE);
+            LinkFailure.expectInEachUse(WORKAROUND);
         }
     }
 
     static final class FailedLoad {
         public static void main(String[] arguments) {
-            LinkFailure.expectIn(() -> LibraryCopy.load(InputStream.nullInputStream(), ".so"), CURE);
+            LinkFailure.expectIn(() -> LibraryCopy.load(InputStream.nullInputStream(), ".so"), WORKAROUND);
         }
     }
 

@@ -20,7 +20,7 @@ class PlatformTest {
     private static final List<String> MUSL = List.of("linux-musl-x86_64", "linux-x86_64");
 
     @TempDir
-    private Path folder;
+    private Path directory;
 
     /**
      * Returns the headers of an ELF executable that uses the given dynamic loader. The loader's path lies far from the
@@ -39,7 +39,7 @@ class PlatformTest {
     }
 
     private List<String> platformsOf(byte[] program) throws IOException {
-        return Platform.of("Linux", "amd64", Files.write(folder.resolve("java"), program).toString());
+        return Platform.of("Linux", "amd64", Files.write(directory.resolve("java"), program).toString());
     }
 
     @Test
@@ -57,7 +57,7 @@ class PlatformTest {
 
     @Test
     void aMissingOrMalformedJvmExecutableFallsBackToTheGlibcLibrary() throws IOException {
-        assertEquals(GLIBC, Platform.of("Linux", "amd64", folder.resolve("missing").toString()));
+        assertEquals(GLIBC, Platform.of("Linux", "amd64", directory.resolve("missing").toString()));
         assertEquals(GLIBC, platformsOf("#!/lib/ld-musl-x86_64.so.1".getBytes(StandardCharsets.US_ASCII)));
         for (int length : new int[] {0, 40, 130, 10_010}) {
             assertEquals(GLIBC, platformsOf(Arrays.copyOf(programWith("/lib/ld-musl-x86_64.so.1"), length)));
@@ -66,7 +66,7 @@ class PlatformTest {
 
     @Test
     void anInterruptedThreadGetsTheSameAnswer() throws IOException {
-        String program = Files.write(folder.resolve("java"), programWith("/lib/ld-musl-x86_64.so.1")).toString();
+        String program = Files.write(directory.resolve("java"), programWith("/lib/ld-musl-x86_64.so.1")).toString();
         Thread.currentThread().interrupt();
         try {
             assertEquals(MUSL, Platform.of("Linux", "amd64", program));

@@ -34,7 +34,7 @@ class RequestsTest {
     }
 
     @Test
-    void manyNoticesShareFewThreads() {
+    void manyNotificationsShareFewThreads() {
         queue.increase(1000);
         Set<Thread> threads = ConcurrentHashMap.newKeySet();
         List<CompletableFuture<Void>> calls = new ArrayList<>();

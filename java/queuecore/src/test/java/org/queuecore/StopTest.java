@@ -105,7 +105,7 @@ class StopTest {
     }
 
     @Test
-    void noProducerResumesDuringShutdownEvenBelowTheMark() throws Exception {
+    void noProducerResumesDuringShutdownEvenBelowThePercentage() throws Exception {
         queue.decrease(100);
         broker.stop();
         assertTrue(queue.whenBelow(50).isCancelled());
@@ -114,14 +114,14 @@ class StopTest {
     }
 
     @Test
-    void aRestartedTrackerBelowTheMarkReturnsCompletedFuturesUnderContention() throws Exception {
+    void aRestartedTrackerBelowThePercentageReturnsCompletedFuturesUnderContention() throws Exception {
         queue.decrease(100);
         broker.stop();
         broker.start();
         Runnable producer = () -> {
             for (int call = 0; call < 300_000; call++) {
                 Future<Void> below = queue.whenBelow(50);
-                assertTrue(below.isDone(), "whenBelow returned a pending future below its mark");
+                assertTrue(below.isDone(), "whenBelow returned a pending future below its percentage");
                 assertFalse(below.isCancelled());
             }
         };
@@ -142,9 +142,9 @@ class StopTest {
     }
 
     /**
-     * Imitates the sweep in {@link Notices} by running due notices until {@code count} of them have completed normally.
-     * The real sweep runs only once per second and hands each notice to a pool, so it rarely runs a notice while
-     * {@code whenBelow} is still in progress.
+     * Imitates the sweep in {@link Notices} by running due notifications until {@code count} of them have completed
+     * normally. The real sweep runs only once per second and hands each notification to a pool, so it rarely runs one
+     * while {@code whenBelow} is still in progress.
      */
     private static Void sweepUntilCompleted(int count) throws ReflectiveOperationException, InterruptedException {
         Field pending = Notices.class.getDeclaredField("PENDING");
@@ -152,10 +152,10 @@ class StopTest {
         for (int completed = 0; completed < count;) {
             Thread.sleep(1); // On a single core, this thread preempts the caller of whenBelow when it wakes up.
             for (Object entry : (Iterable<?>) pending.get(null)) {
-                Notice notice = (Notice) entry;
-                if (notice.isDue() && !notice.future.isDone()) {
-                    notice.run();
-                    completed += notice.future.isCancelled() ? 0 : 1;
+                Notice notification = (Notice) entry;
+                if (notification.isDue() && !notification.future.isDone()) {
+                    notification.run();
+                    completed += notification.future.isCancelled() ? 0 : 1;
                 }
             }
         }

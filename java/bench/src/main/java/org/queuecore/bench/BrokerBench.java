@@ -18,23 +18,23 @@ import org.apache.activemq.broker.region.policy.PolicyMap;
 import org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter;
 import org.apache.activemq.util.IOHelper;
 
-/** A broker with clients in the same virtual machine. Each producer has a destination and a consumer of its own. */
+/** Measures a broker whose clients run in the same JVM. Each producer has its own destination and consumer. */
 public final class BrokerBench {
-    /** Far from the limit, so many messages of a producer are on their way. */
+    /** The number of messages that each producer may have outstanding when the broker is far from its limit. */
     private static final int WINDOW = 1000;
     private static final int STEP = 100;
     private static final int QUEUE_MESSAGE_BYTES = 10 << 10;
     /** ActiveMQ's default memory limit with a heap of 1 GiB. */
     private static final long DEFAULT_LIMIT = 717L << 20;
     private static final long MEASURED_MILLIS = 2000;
-    /** The time for the load to get going after a pause, or for consumers to get the last messages before one. */
+    /** The time allowed for the workload to ramp up after a pause, or for consumers to drain before one. */
     private static final long SETTLING_MILLIS = 200;
 
     private final ActiveMQConnectionFactory clients = new ActiveMQConnectionFactory("vm://bench?create=false");
     private final LongAdder received = new LongAdder();
     private final boolean isAtLimit;
     private final boolean isQueue;
-    /** Producers wait for it before each message. It is open while the load runs. */
+    /** Producers wait at this gate before each message. It is open while the workload runs. */
     private volatile CountDownLatch gate = new CountDownLatch(0);
 
     private BrokerBench(boolean isAtLimit, boolean isQueue) {
@@ -76,7 +76,7 @@ public final class BrokerBench {
         }).start();
     }
 
-    /** Stops the producers, and returns when the count of received messages stands still. */
+    /** Pauses the producers, and returns once the consumers have stopped receiving messages. */
     private void pause() throws InterruptedException {
         gate = new CountDownLatch(1);
         long before;
@@ -99,11 +99,12 @@ public final class BrokerBench {
     }
 
     /**
-     * Warms up. Then, for each byte of the input, runs the load for one window and prints its messages per second.
+     * Warms up, and then runs the workload for one window per byte of input, printing the throughput in messages per
+     * second.
      *
-     * <p>Arguments: "topic", "limit" for producers that the broker blocks, "queue" for
-     * persistent queues in a KahaDB that does not wait for the disk, or "synced" for one that does; producers.
-     * {@code -Duncached=true} sets the policy that queuecore-activemq/README.md recommends.
+     * <p>The arguments are the workload and the number of producers. The workload is "topic", "limit" (the broker
+     * blocks the producers), "queue" (persistent queues in KahaDB, without syncing to disk) or "synced" (the same with
+     * syncing). {@code -Duncached=true} sets the policy that queuecore-activemq/README.md recommends.
      */
     public static void main(String[] args) throws Exception {
         boolean isAtLimit = args[0].equals("limit");
@@ -131,7 +132,7 @@ public final class BrokerBench {
         broker.start();
         BrokerBench bench = new BrokerBench(isAtLimit, isQueue);
         bench.startProducer("first");
-        Thread.sleep(2000); // One alone leaves time for the compiler.
+        Thread.sleep(2000); // A single producer leaves CPU time for the JIT compiler.
         for (int i = 1; i < Integer.parseInt(args[1]); i++) {
             bench.startProducer("topic" + i);
         }

@@ -14,7 +14,7 @@ import org.openjdk.jmh.annotations.Setup;
 import org.openjdk.jmh.annotations.State;
 import org.openjdk.jmh.infra.ThreadParams;
 
-/** What a broker does with its counters for each message. 16 destinations share the broker's limit. */
+/** Measures a broker's per-message memory accounting, with 16 destinations that share the broker's limit. */
 @BenchmarkMode(Mode.Throughput)
 @OutputTimeUnit(TimeUnit.SECONDS)
 public class CounterBench {
@@ -26,7 +26,10 @@ public class CounterBench {
     /** The counters of all threads. */
     @State(Scope.Benchmark)
     public static class Counters {
-        /** Half full; each message crosses the limit; that after a producer has waited; or that with a listener. */
+        /**
+         * The scenario: memory is half full, or every message crosses the limit. The latter has two variants, one after
+         * a producer has waited and one with a listener.
+         */
         @Param({"half", "limit", "waited", "listener"})
         public String usage;
 
@@ -47,7 +50,7 @@ public class CounterBench {
                 parent.waitForSpace(1);
                 parent.decreaseUsage(MESSAGE_BYTES);
             } else if (usage.equals("listener")) {
-                // It drops the events, whose delivery would cost far more than the counting.
+                // Drop the events, because delivering them would cost far more than the accounting.
                 parent.setExecutor(new ThreadPoolExecutor(0, 1, 0, TimeUnit.SECONDS, new SynchronousQueue<>()) {
                     @Override
                     public void execute(Runnable event) {
@@ -81,7 +84,7 @@ public class CounterBench {
         return result;
     }
 
-    /** Prints the messages per second. Arguments: usage, threads. */
+    /** Prints the throughput in messages per second. The arguments are the scenario and the number of threads. */
     public static void main(String[] args) throws Exception {
         Jmh.printRate(CounterBench.class, args[0], Integer.parseInt(args[1]));
     }

@@ -14,7 +14,7 @@ final class Jmh {
     static void printRate(Class<?> bench, String usage, int threads) throws RunnerException {
         // The JIT compiler shares the CPUs with the benchmark's threads, so more threads require a longer warm-up.
         int crowding = Math.max(1, Math.min(threads / Runtime.getRuntime().availableProcessors(), 3));
-        // This virtual machine was started for one measurement, so JMH need not start another one.
+        // This JVM was started for a single measurement, so JMH need not fork another one.
         Runner runner = new Runner(new OptionsBuilder()
                 .include(bench.getName())
                 .param("usage", usage)

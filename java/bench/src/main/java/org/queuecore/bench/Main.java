@@ -9,7 +9,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import org.queuecore.bench.Row.Unit;
 
-/** Compares ActiveMQ as it is, with the {@code AtomicLong} of its pull request, and with the agent. */
+/** Compares stock ActiveMQ, ActiveMQ with the {@code AtomicLong} of its pull request, and ActiveMQ with the agent. */
 public final class Main {
     private final Engine unchanged = new Engine("unchanged", "");
     private final Engine pullRequest;
@@ -25,7 +25,10 @@ public final class Main {
         tracker = new Engine("UsageTracker", trackerJar);
     }
 
-    /** Arguments: the agent's jar, the tracker's jar, the folder with the atomic {@code MemoryUsage}, the file for the results. */
+    /**
+     * The arguments are the agent's jar, the tracker's jar, the directory with the atomic {@code MemoryUsage}, and the
+     * output file.
+     */
     public static void main(String[] args) throws Exception {
         Main main = new Main(args[0], args[1], args[2]);
         main.addCounters();
@@ -41,7 +44,7 @@ public final class Main {
         Files.writeString(file, "{\"rows\": [\n" + String.join(",\n", results) + "\n]}\n");
     }
 
-    /** Returns the rows whose names contain a match of {@code regex}, and ends the program if there are none. */
+    /** Returns the rows whose names contain a match of {@code regex}, or exits if there are none. */
     private List<Row> select(String regex) {
         Pattern wanted = Pattern.compile(regex);
         List<Row> selected = rows.stream().filter(row -> wanted.matcher(row.name).find()).collect(Collectors.toList());
@@ -90,7 +93,7 @@ public final class Main {
         return row;
     }
 
-    /** The numbers of a list like {@code THREADS=1,8,32,64}. Ends the program if one is wrong. */
+    /** Parses a list such as {@code THREADS=1,8,32,64}, and exits if a number is invalid. */
     private static int[] threadCounts(int... ifUnset) {
         String list = System.getenv().getOrDefault("THREADS", "");
         if (list.isEmpty()) {

@@ -12,11 +12,11 @@ final class Row {
     enum Unit {
         MILLIONS("million messages/s", 1e6), THOUSANDS("thousand messages/s", 1e3);
 
-        private final String words;
+        private final String label;
         private final double divisor;
 
-        Unit(String words, double divisor) {
-            this.words = words;
+        Unit(String label, double divisor) {
+            this.label = label;
             this.divisor = divisor;
         }
     }
@@ -56,7 +56,7 @@ final class Row {
                 results[i][round] = ofRound[i] / unit.divisor;
             }
         }
-        System.out.println(name + ": " + unit.words);
+        System.out.println(name + ": " + unit.label);
         List<String> objects = new ArrayList<>();
         for (int i = 0; i < engines.size(); i++) {
             double[] own = results[i];
@@ -65,7 +65,7 @@ final class Row {
             String ratio = i == 0 ? "" : spread(ratios) + " times " + engines.get(0).name;
             System.out.printf("  %-18s %-32s %s%n", engines.get(i).name, spread(own), ratio);
             objects.add(String.format(Locale.ROOT, "  {\"name\": \"%s\", \"engine\": \"%s\", \"value\": %.3f, \"unit\": \"%s\"}",
-                    name, engines.get(i).name, sorted(own)[ROUNDS / 2], unit.words));
+                    name, engines.get(i).name, sorted(own)[ROUNDS / 2], unit.label));
         }
         return objects;
     }

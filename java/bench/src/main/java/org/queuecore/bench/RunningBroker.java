@@ -6,7 +6,10 @@ import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 
-/** A virtual machine in which {@link BrokerBench} has warmed up. It is idle between its measurements, so several can take turns. */
+/**
+ * A JVM in which {@link BrokerBench} has warmed up. It is idle between measurements, so several can be measured
+ * alternately.
+ */
 final class RunningBroker {
     private final String command;
     private final Process process;
@@ -20,7 +23,7 @@ final class RunningBroker {
         awaitLine("warm");
     }
 
-    /** Lets the load run for one window, and returns the number that the benchmark has printed. */
+    /** Runs the workload for one window, and returns the throughput that the benchmark prints. */
     double measure() throws IOException {
         process.getOutputStream().write('\n');
         process.getOutputStream().flush();

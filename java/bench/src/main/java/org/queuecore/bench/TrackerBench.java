@@ -53,7 +53,7 @@ public class TrackerBench {
         return result;
     }
 
-    /** Prints the messages per second. Arguments: "half", threads. */
+    /** Prints the throughput in messages per second. The arguments are "half" and the number of threads. */
     public static void main(String[] args) throws Exception {
         Jmh.printRate(TrackerBench.class, args[0], Integer.parseInt(args[1]));
     }

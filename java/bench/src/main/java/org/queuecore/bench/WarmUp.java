@@ -4,7 +4,7 @@ import java.lang.management.CompilationMXBean;
 import java.lang.management.ManagementFactory;
 import java.util.concurrent.atomic.LongAdder;
 
-/** Waits until a running load has reached its steady rate. */
+/** Waits until a running workload has reached a steady throughput. */
 final class WarmUp {
     private static final long WINDOW_MILLIS = 4000;
     private static final int MOST_WINDOWS = 45;
@@ -16,7 +16,7 @@ final class WarmUp {
     private WarmUp() {
     }
 
-    /** Returns after the first steady window. Ends the program if there is none, so that no figure comes from a cold JVM. */
+    /** Returns after the first steady window. Exits if there is none, so that no result comes from a cold JVM. */
     static void awaitSteadyRate(LongAdder messages) throws InterruptedException {
         CompilationMXBean compiler = ManagementFactory.getCompilationMXBean();
         long inLastWindow = 0;
@@ -32,6 +32,6 @@ final class WarmUp {
             inLastWindow = inWindow;
         }
         System.err.println("The rate is not steady after " + MOST_WINDOWS * WINDOW_MILLIS / 1000 + " s");
-        System.exit(1); // The threads of the load would outlive an exception.
+        System.exit(1); // An exception would leave the workload's threads running.
     }
 }

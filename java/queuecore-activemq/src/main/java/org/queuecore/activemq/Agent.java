@@ -6,14 +6,14 @@ import java.security.ProtectionDomain;
 import org.queuecore.UsageTracker;
 
 /**
- * The Java agent: with {@code -javaagent:queuecore-activemq.jar}, an unchanged ActiveMQ Classic counts its memory with
+ * The Java agent. With {@code -javaagent:queuecore-activemq.jar}, an unmodified ActiveMQ Classic tracks its memory with
  * {@link UsageTracker}.
  *
- * <p>With {@code -Dqueuecore.paging=consumers} it also keeps queues from starving each other's consumers. With
- * {@code -Dqueuecore.paging=true} it leaves memory to producers as well.
+ * <p>With {@code -Dqueuecore.paging=consumers}, the agent also keeps queues from starving each other's consumers. With
+ * {@code -Dqueuecore.paging=true}, it keeps memory free for producers as well.
  *
- * <p>It changes classes when the broker loads them. If something is missing, unknown or turned off, they stay as they are,
- * and {@link Status} says why. The broker always starts.
+ * <p>The agent patches classes as the broker loads them. If a feature is disabled, or requires code that is missing or
+ * unknown, its classes stay unchanged and {@link Status} reports the reason. The broker starts in any case.
  *
  * <p>The agent bundles the tracker's classes, which take precedence over an application's own copy, so use the same version of both
  * jars. Do not relocate either, because JNI finds native methods by their package name.
@@ -27,14 +27,14 @@ public final class Agent implements ClassFileTransformer {
     }
 
     /**
-     * The virtual machine calls this before the program's {@code main}.
+     * Installs the agent. The JVM calls this method before the application's {@code main}.
      *
      * @param arguments not used
-     * @param instrumentation the virtual machine's
+     * @param instrumentation the JVM's interface for transforming classes
      */
     public static synchronized void premain(String arguments, Instrumentation instrumentation) {
         if (isInstalled) {
-            return; // The option is there twice.
+            return; // The -javaagent option was given twice.
         }
         isInstalled = true;
         Feature.COUNTER.prepare("queuecore.enabled", "true", () -> new UsageTracker(1).increase(1));
@@ -55,11 +55,14 @@ public final class Agent implements ClassFileTransformer {
                 changeAgain(broker, instrumentation);
             }
         } catch (ClassNotFoundException | LinkageError e) {
-            // The program loads it later, with a class loader of its own.
+            // The application will load the broker later, with its own class loader.
         }
     }
 
-    /** Another agent has loaded the broker's class already. It can still get a call. */
+    /**
+     * Patches the broker's class after another agent has loaded it. Retransformation cannot add members, but it can
+     * still insert calls.
+     */
     private static void changeAgain(Class<?> loaded, Instrumentation instrumentation) {
         Agent agent = new Agent();
         instrumentation.addTransformer(agent, true);

@@ -20,11 +20,11 @@ import org.objectweb.asm.tree.MethodInsnNode;
 import org.objectweb.asm.tree.MethodNode;
 import org.objectweb.asm.tree.VarInsnNode;
 
-/** Changes one class file of ActiveMQ. */
+/** Patches one of ActiveMQ's class files, the <em>target</em>. */
 final class ClassPatch {
     private final ClassFiles classFiles;
     private final ClassNode target = new ClassNode();
-    /** The name of each template that was added, to the target's. */
+    /** Maps the name of each template that has been added to the name of the target. */
     private final Map<String, String> templates = new HashMap<>();
     /** The methods that came from templates. */
     private final Set<MethodNode> addedMethods = new HashSet<>();
@@ -36,7 +36,7 @@ final class ClassPatch {
         new ClassReader(classFile).accept(target, 0);
     }
 
-    /** Returns the names of the methods whose code would no longer run, so that a fix in them would be lost. */
+    /** Returns the names of the methods whose code no longer runs, so that an upstream fix to them would be lost. */
     Collection<String> discardedMethods() {
         return discardedMethods.values();
     }
@@ -48,7 +48,7 @@ final class ClassPatch {
     }
 
     /**
-     * Adds the interfaces, fields and methods of a template: a class of this package.
+     * Copies the interfaces, fields and methods of a template, which is a class in this package, into the target.
      *
      * <ul>
      * <li>A method {@code foo} replaces the target's, which remains as {@code originalFoo}.
@@ -57,8 +57,8 @@ final class ClassPatch {
      * <li>A template may extend the one that was added before it, override its methods, and call them with {@code super}.
      * </ul>
      *
-     * @param template the simple name, since the class cannot be loaded here: it extends one of the broker's
-     * @throws IncompatibleClassChangeError if it uses something that this version of ActiveMQ does not have
+     * @param template the template's simple name; its class cannot be loaded here, because it extends one of ActiveMQ's
+     * @throws IncompatibleClassChangeError if the template uses a member that this version of ActiveMQ lacks
      */
     void addMembers(String template) throws IOException {
         String name = ClassPatch.class.getPackageName().replace('.', '/') + "/" + template;
@@ -103,7 +103,7 @@ final class ClassPatch {
         addedMethods.add(method);
     }
 
-    /** Both templates are one class now, so a {@code super} call from one to the other would call itself. */
+    /** Both templates have been merged into one class, so a {@code super} call from one to the other would recurse. */
     private void redirectSuperCall(MethodInsnNode call) throws IOException {
         if (call.getOpcode() == Opcodes.INVOKESPECIAL && call.owner.equals(target.name)) {
             String overridden = prefixed("overridden", call.name);
@@ -127,13 +127,13 @@ final class ClassPatch {
         }
     }
 
-    /** Lets all methods with a name begin with a call of a static method, which gets the object. */
+    /** Inserts a call to a static method at the start of every method with this name, and passes it {@code this}. */
     void callFirst(String name, Class<?> owner, String called) {
         call(name, instruction -> instruction.getPrevious() == null, Opcodes.INVOKESTATIC,
                 owner.getName().replace('.', '/'), called, "(Ljava/lang/Object;)V");
     }
 
-    /** Lets all methods with a name end with a call of another one of the same object. */
+    /** Appends a call to another method of the same object to every method with this name. */
     void callLast(String name, String called) {
         call(name, instruction -> instruction.getOpcode() == Opcodes.RETURN, Opcodes.INVOKEVIRTUAL, target.name, called,
                 "()V");

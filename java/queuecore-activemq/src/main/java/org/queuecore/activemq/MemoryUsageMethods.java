@@ -13,43 +13,66 @@ import org.queuecore.activemq.internal.HighUsageListener;
 import org.queuecore.activemq.internal.WaitTimer;
 
 /**
- * The methods that the agent puts into ActiveMQ's {@code MemoryUsage}, in place of those that lock to count.
+ * The template for ActiveMQ's {@code MemoryUsage}. It replaces the methods that take a lock to count bytes.
  *
- * <p>Waiting, callbacks and listeners remain ActiveMQ's own. They depend on the field {@code percentUsage}, which is
- * kept up to date only while they need it: while somebody waits, the field is at least 100, or a listener cares, the tracker
- * reports each change of the percentage, and the thread that made it updates the field. All others read the percentage from the tracker.
+ * <p>Waiting, callbacks and listeners remain ActiveMQ's own code, and depend on the field {@code percentUsage}. That
+ * field is kept up to date only while they need it: while a producer waits, the field is at least 100, or a listener is
+ * interested in the current percentage. The tracker then reports each change of the percentage, and the thread that
+ * caused the change updates the field. All other code reads the percentage from the tracker.
  *
- * <p>A subclass may override any step of the original, or read the field. So it gets no tracker, and runs the original.
+ * <p>A subclass could override any step of the original code or read the field, so it gets no tracker and runs the
+ * original methods.
  */
 abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
-    /** Reporting stays on so many percent below the mark of the listeners. Otherwise it would go on and off all the time. */
+    /**
+     * Reporting stays enabled until the usage is this many percentage points below {@link #listenerPercent}, so that it
+     * does not flap.
+     */
     private static final int HYSTERESIS = 10;
     private static final int NO_LISTENER = Integer.MAX_VALUE;
-    /** Time for blocked producers to wake up and send. */
+    /** How long memory is left to blocked producers after it becomes available, so that they can wake up and send. */
     private static final long TURN_NANOS = 200_000_000;
 
-    /** Null in a subclass. */
+    /** The memory tracker, or null if this object is an instance of a subclass. */
     private UsageTracker tracker;
-    /** Whether the tracker reports changes. The lock guards it. */
+    /** Whether the tracker reports changes of the percentage. Guarded by the write lock. */
     private boolean isWatched;
-    /** No listener cares about lower percentages. The lock guards it; it rises only when the last listener leaves. */
-    private int listenerMark;
-    /** The mark that each count must check: {@link #listenerMark}, or none while the tracker reports changes. */
-    private volatile int unwatchedMark;
-    /** Other code has got hold of the limiter, and can change it without notice. So each count asks it. */
+    /**
+     * The lowest percentage that any listener is interested in. It rises only when the last listener is removed.
+     * Guarded by the write lock.
+     */
+    private int listenerPercent;
+    /**
+     * The percentage that every change of the usage must check: {@link #listenerPercent}, or {@link #NO_LISTENER} while
+     * the tracker reports changes.
+     */
+    private volatile int unwatchedPercent;
+    /**
+     * Whether other code has a reference to the limiter, and so can change the limit without telling this class. If so,
+     * every change of the usage checks the limit.
+     */
     private volatile boolean isLimiterShared;
-    /** What the limiter said last. Written under the lock; a count that reads an old value only takes the lock once more. */
+    /**
+     * The limit that was last read from the limiter. Written under the write lock. A thread that reads a stale value
+     * merely takes the lock unnecessarily.
+     */
     private long trackedLimit;
-    /** Percentages are multiples of this. With 3, the percentage is 99 at the limit, and memory is full at 102. */
+    /**
+     * Percentages are multiples of this step. With a step of 3, the percentage is 99 at the limit, and memory counts as
+     * full only at 102.
+     */
     private volatile int step;
-    /** Threads and callbacks that have found this level or a parent full. They go on by the field of this level. */
+    /**
+     * The number of threads and callbacks that have found this level or an ancestor full. They rely on this level's
+     * {@code percentUsage} to resume.
+     */
     private AtomicInteger waits;
-    /** Both are written under the lock. */
+    /** This field and the next are written under the write lock. */
     private volatile boolean hasWaitingProducer;
     private volatile long turnEndNanos;
-    /** Only the timer of the top level is in use. */
+    /** Only the root's timer is used: see {@link #waitTimer}. */
     private WaitTimer ownWaitTimer;
-    /** The timer that runs for each queued callback. Whoever removes an entry ends it. */
+    /** The running timer of each queued callback. The thread that removes an entry ends that wait. */
     private Map<Object, WaitTimer> callbackTimers;
 
     private MemoryUsageMethods() {
@@ -70,7 +93,10 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
 
     abstract boolean originalWaitForSpace(long timeout) throws InterruptedException;
 
-    /** The agent calls this at the end of each constructor. They call each other. */
+    /**
+     * The agent appends a call to this method to every constructor. Constructors call each other, so it can run several
+     * times for one object.
+     */
     final void createTracker() {
         ownWaitTimer = new WaitTimer();
         if (tracker == null && MemoryUsage.class.equals(getClass())) {
@@ -78,8 +104,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
             waits = new AtomicInteger();
             callbackTimers = new ConcurrentHashMap<>();
             turnEndNanos = System.nanoTime();
-            listenerMark = NO_LISTENER;
-            unwatchedMark = NO_LISTENER;
+            listenerPercent = NO_LISTENER;
+            unwatchedPercent = NO_LISTENER;
             trackedLimit = limiterLimit();
             // ActiveMQ accepts any negative limit and is then never full, whereas the tracker rejects those below -1.
             // ActiveMQ's usage can also be negative, for example while a message is released before it is counted.
@@ -109,9 +135,12 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         }
     }
 
-    /** The caller counts by itself: one more call before the tracker's would keep the JIT compiler from inlining that. */
+    /**
+     * Handles the result of a change. The caller calls the tracker itself, because one more level of calls would keep
+     * the JIT compiler from inlining the tracker's code.
+     */
     private void afterCount(boolean hasPercentChanged) {
-        if (hasPercentChanged || hasNewLimit() || hasReachedUnwatchedMark()) {
+        if (hasPercentChanged || hasNewLimit() || hasReachedUnwatchedPercent()) {
             withLock(this::caclPercentUsage);
         }
     }
@@ -126,7 +155,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
 
     @Override
     public UsageCapacity getLimiter() {
-        // No write if nothing changes: each count reads this cache line.
+        // Skip a redundant write, which would invalidate a cache line that every counting thread reads.
         if (!isLimiterShared) {
             isLimiterShared = true;
         }
@@ -139,9 +168,9 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         super.setLimiter(limiter);
     }
 
-    private boolean hasReachedUnwatchedMark() {
-        int mark = unwatchedMark;
-        return mark != NO_LISTENER && hasReached(mark);
+    private boolean hasReachedUnwatchedPercent() {
+        int threshold = unwatchedPercent;
+        return threshold != NO_LISTENER && hasReached(threshold);
     }
 
     @Override
@@ -150,8 +179,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (bytes <= 0 || limit <= 0) {
             return !hasReached(percent);
         }
-        double mark = percent - 100.0 * bytes / limit;
-        return !hasReached((int) mark) || 100.0 * getUsage() / limit < mark;
+        double threshold = percent - 100.0 * bytes / limit;
+        return !hasReached((int) threshold) || 100.0 * getUsage() / limit < threshold;
     }
 
     @Override
@@ -226,8 +255,8 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     }
 
     /**
-     * ActiveMQ calls this with the write lock held, when the limit has changed and before it waits. It stores the result
-     * without notifying anybody, so that must happen here.
+     * ActiveMQ calls this with the write lock held, after the limit has changed and before it waits. ActiveMQ stores
+     * the result without notifying waiters or listeners, so this method has to notify them.
      */
     @Override
     protected int caclPercentUsage() {
@@ -242,12 +271,15 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         return percentUsage;
     }
 
-    /** Brings the field {@code percentUsage} up to date, and keeps it so if it is needed. Under the lock. */
+    /**
+     * Updates {@code percentUsage}, and keeps reporting enabled if the field is still needed. The caller holds the
+     * write lock.
+     */
     private void publishPercent() {
         if (tracker == null) {
             return;
         }
-        // First, so that no change is missed.
+        // Enable reporting before reading the percentage, so that no change by another thread is missed.
         watch(true);
         setPercentUsage(getPercentUsage());
         if (percentUsage >= 100 && waits.get() > 0) {
@@ -260,16 +292,18 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
                 callbackTimers.keySet().forEach(this::endTimerOfCallback);
             }
         }
-        // The field may have changed again by now: the executor may run callbacks in this thread.
-        // At 100, a later producer would wait for ever if the field did not fall again.
-        watch(waits.get() > 0 || percentUsage >= 100 || percentUsage + HYSTERESIS >= listenerMark);
+        // The field may have changed again by now, because the executor may run callbacks on this thread. Keep
+        // reporting at 100 even without waiters: if the field never fell again, a later producer would block
+        // indefinitely.
+        watch(waits.get() > 0 || percentUsage >= 100 || percentUsage + HYSTERESIS >= listenerPercent);
     }
 
     private void watch(boolean isOn) {
         if (isOn != isWatched) {
             isWatched = isOn;
-            // First: a count that the tracker no longer reports must compare with the mark itself.
-            unwatchedMark = isOn ? NO_LISTENER : listenerMark;
+            // Set the field first, because a change that the tracker no longer reports must check the percentage
+            // itself.
+            unwatchedPercent = isOn ? NO_LISTENER : listenerPercent;
             tracker.watchPercent(isOn);
         }
     }
@@ -279,7 +313,10 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         return parent == null ? ownWaitTimer : ((Gauge) parent).waitTimer();
     }
 
-    /** Returns null in a subclass, and if no level is full. Otherwise {@link #waits} has risen, and the returned timer runs. */
+    /**
+     * Registers a wait in {@link #waits}, and returns the running timer. Returns null instead if no level is full, or
+     * in a subclass.
+     */
     private WaitTimer beginWait() {
         if (tracker == null || !isFull()) {
             return null;
@@ -291,7 +328,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         return timer;
     }
 
-    /** The next change of the percentage turns reporting off, if this was the last wait. */
+    /** Unregisters a wait. If it was the last one, the next change of the percentage disables reporting. */
     private void endWait(WaitTimer timer) {
         if (timer != null) {
             timer.end();
@@ -372,7 +409,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     @Override
     public void notifyListenersFrom(int percent) {
         withLock(() -> {
-            listenerMark = Math.min(listenerMark, percent);
+            listenerPercent = Math.min(listenerPercent, percent);
             publishPercent();
         });
     }
@@ -380,7 +417,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
     @Override
     public void addUsageListener(UsageListener listener) {
         withLock(() -> {
-            // Before: a listener learns of later changes only.
+            // Update the percentage before adding the listener, which must only see later changes.
             notifyListenersFrom(listener instanceof HighUsageListener ? ((HighUsageListener) listener).lowestPercent() : 0);
             super.addUsageListener(listener);
         });
@@ -391,7 +428,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         withLock(() -> {
             super.removeUsageListener(listener);
             if (getNumUsageListeners() == 0) {
-                listenerMark = NO_LISTENER;
+                listenerPercent = NO_LISTENER;
                 publishPercent();
             }
         });
@@ -402,7 +439,7 @@ abstract class MemoryUsageMethods extends Usage<MemoryUsage> implements Gauge {
         if (tracker == null) {
             return super.toString();
         }
-        // As in ActiveMQ, but with the present percentage.
+        // This is ActiveMQ's format, but with the current percentage instead of the possibly stale field.
         return "Usage(" + getName() + ") percentUsage=" + getPercentUsage() + "%, usage=" + tracker.usage() + ", limit="
                 + limiterLimit() + ", percentUsageMinDelta=" + step + "%"
                 + (parent != null ? ";Parent:" + parent : "");

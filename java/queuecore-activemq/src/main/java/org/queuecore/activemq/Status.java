@@ -15,9 +15,9 @@ import org.queuecore.activemq.internal.Gauge;
 import org.queuecore.activemq.internal.PagingEvent;
 import org.queuecore.activemq.internal.WaitTimer;
 
-/** Reports what the agent does in a broker: in its log, and by JMX. */
+/** Reports the agent's status in the broker's log and through JMX. */
 public final class Status implements BrokerMemoryMXBean {
-    /** By the {@code BrokerService}. */
+    /** The running brokers, keyed by their {@code BrokerService}. */
     private static final Map<Object, Status> RUNNING = new WeakHashMap<>();
 
     private final boolean isActive;
@@ -80,7 +80,7 @@ public final class Status implements BrokerMemoryMXBean {
         }
     }
 
-    /** By the broker's classes, which the agent's jar does not have. */
+    /** Finds SLF4J through the broker's class loader, because the agent's jar does not contain it. */
     private static void log(ClassLoader loader, String level, String text) throws ReflectiveOperationException {
         Object logger = Class.forName("org.slf4j.LoggerFactory", true, loader)
                 .getMethod("getLogger", String.class)
@@ -103,7 +103,7 @@ public final class Status implements BrokerMemoryMXBean {
         return new ArrayList<>(RUNNING.keySet());
     }
 
-    /** Brokers can share their memory. */
+    /** Several brokers can share one {@code MemoryUsage}, which must be counted only once. */
     private static Stream<Gauge> memories() {
         return runningBrokers().stream().map(BrokerMemory::of).flatMap(Optional::stream).distinct();
     }

@@ -3,8 +3,8 @@ package org.queuecore.activemq;
 import org.apache.activemq.usage.Usage;
 
 /**
- * The method that the agent puts into ActiveMQ's {@code Usage}, for the limits of store and temporary files. Each send
- * calls it. The original always takes the write lock; this one takes it only to store a new percentage.
+ * The template for ActiveMQ's {@code Usage}, which checks the limits of the store and of temporary files on every send.
+ * The original method always takes the write lock, whereas this one takes it only to store a new percentage.
  */
 abstract class UsageMethods extends Usage<Usage<?>> {
     private UsageMethods() {

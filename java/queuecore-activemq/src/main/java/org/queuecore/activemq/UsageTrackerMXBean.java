@@ -1,11 +1,11 @@
 package org.queuecore.activemq;
 
-/** What JMX shows as {@code org.queuecore:type=UsageTracker}. */
+/** The status attributes of the agent's MBean, {@code org.queuecore:type=UsageTracker}. */
 public interface UsageTrackerMXBean {
     /**
-     * Returns whether the broker counts with the tracker.
+     * Returns whether the broker uses the memory tracker.
      *
-     * @return false if it uses its own {@code MemoryUsage}
+     * @return false if the broker uses ActiveMQ's original {@code MemoryUsage}
      */
     boolean isActive();
 
@@ -17,9 +17,9 @@ public interface UsageTrackerMXBean {
     String getStatus();
 
     /**
-     * Returns how many trackers there are: one for the broker, one or more for each destination.
+     * Returns how many trackers exist. There is one for the broker, and at least one per destination.
      *
-     * @return the number
+     * @return the number of trackers
      */
     long getTrackers();
 }

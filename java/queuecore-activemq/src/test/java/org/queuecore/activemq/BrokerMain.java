@@ -138,14 +138,14 @@ final class BrokerMain {
     }
 
     /** Starts a broker with the given {@code name=value} settings, and returns its TCP port. */
-    private int start(File folder, List<String> settings) throws Exception {
+    private int start(File directory, List<String> settings) throws Exception {
         Map<String, String> values = new HashMap<>(Map.of("mebibytes", "64", "expireMessagesPeriod", "0"));
         settings.forEach(setting -> values.put(setting.split("=")[0], setting.split("=")[1]));
         broker = new BrokerService();
         broker.setUseJmx(false);
-        broker.setDataDirectoryFile(folder);
+        broker.setDataDirectoryFile(directory);
         String store = values.remove("store");
-        broker.setPersistenceAdapter("jdbc".equals(store) ? Derby.open(folder) : new CountingKahaDB(folder, store != null));
+        broker.setPersistenceAdapter("jdbc".equals(store) ? Derby.open(directory) : new CountingKahaDB(directory, store != null));
         memory = broker.getSystemUsage().getMemoryUsage();
         memory.setLimit(Long.parseLong(values.remove("mebibytes")) << 20);
         PolicyEntry policy = new PolicyEntry();
@@ -202,11 +202,11 @@ final class BrokerMain {
 
     /** Isolates the references to JDBC classes, so that the KahaDB tests run without the JDBC jars. */
     private static final class Derby {
-        static PersistenceAdapter open(File folder) {
+        static PersistenceAdapter open(File directory) {
             System.setProperty("derby.stream.error.field", "java.lang.System.err");
             System.setProperty("derby.system.durability", "test"); // Derby then writes without syncing to disk.
             EmbeddedDataSource database = new EmbeddedDataSource();
-            database.setDatabaseName(new File(folder, "derby").toString());
+            database.setDatabaseName(new File(directory, "derby").toString());
             database.setCreateDatabase("create");
             JDBCPersistenceAdapter adapter = new JDBCPersistenceAdapter();
             adapter.setDataSource(database);
@@ -216,8 +216,8 @@ final class BrokerMain {
     }
 
     private final class CountingKahaDB extends KahaDBPersistenceAdapter {
-        CountingKahaDB(File folder, boolean survivesKill) {
-            setDirectory(new File(folder, "kahadb"));
+        CountingKahaDB(File directory, boolean survivesKill) {
+            setDirectory(new File(directory, "kahadb"));
             setJournalDiskSyncStrategy(survivesKill ? "always" : "never");
             setEnableIndexDiskSyncs(false);
         }

@@ -27,7 +27,7 @@ class ComparisonIT {
     private static BrokerProcess full;
 
     @TempDir
-    private Path folder;
+    private Path directory;
 
     @BeforeAll
     static void launch() throws IOException {
@@ -77,7 +77,7 @@ class ComparisonIT {
     }
 
     private int score(Scenario scenario, BrokerProcess broker, boolean usesCache, double fill, int goal) throws Exception {
-        try (Trial trial = new Trial(broker, usesCache, folder, fill, goal)) {
+        try (Trial trial = new Trial(broker, usesCache, directory, fill, goal)) {
             return scenario.run(trial);
         }
     }

@@ -39,7 +39,7 @@ class DeliveryIT {
     private static final String RACY_TOPIC = "topic://RACY";
 
     @TempDir
-    private Path folder;
+    private Path directory;
 
     private interface Step {
         void run(Random random) throws JMSException;
@@ -83,7 +83,7 @@ class DeliveryIT {
      */
     private Map<String, Integer> run(String store, int seed, Mode mode) throws Exception {
         Random random = new Random(seed);
-        Path data = Files.createTempDirectory(folder, store);
+        Path data = Files.createTempDirectory(directory, store);
         List<Traffic> all = new ArrayList<>(List.of(new Traffic("A", 3), new Traffic("B", 1), new Traffic(SAFE_TOPIC, 1)));
         // Derby deadlocks on ActiveMQ's table of acknowledgements if two durable subscribers commit at once.
         if (IS_LONG && !store.equals("jdbc")) {

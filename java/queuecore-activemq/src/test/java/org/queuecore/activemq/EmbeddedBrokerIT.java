@@ -38,14 +38,14 @@ class EmbeddedBrokerIT {
     private static final String URL = "vm://test?create=false";
 
     @TempDir
-    private Path folder;
+    private Path directory;
     private BrokerService broker;
 
     @BeforeEach
     void start() throws Exception {
         broker = new BrokerService();
         broker.setBrokerName("test");
-        broker.setDataDirectoryFile(folder.toFile());
+        broker.setDataDirectoryFile(directory.toFile());
         broker.getManagementContext().setCreateConnector(false);
         broker.getSystemUsage().getMemoryUsage().setLimit(BROKER_LIMIT);
         PolicyEntry policy = new PolicyEntry();

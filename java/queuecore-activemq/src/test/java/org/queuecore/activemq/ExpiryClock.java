@@ -35,11 +35,11 @@ public final class ExpiryClock implements ClassFileTransformer {
      * Writes a jar for this clock's agent, and returns its {@code -javaagent} option. The option must follow
      * queuecore's, because the clock also has to patch the code that queuecore adds.
      */
-    static String agentOption(Path folder) throws IOException {
+    static String agentOption(Path directory) throws IOException {
         Manifest manifest = new Manifest();
         manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
         manifest.getMainAttributes().putValue("Premain-Class", ExpiryClock.class.getName());
-        Path jar = Files.createTempFile(folder, "expiry-clock", ".jar");
+        Path jar = Files.createTempFile(directory, "expiry-clock", ".jar");
         jar.toFile().deleteOnExit();
         try (OutputStream file = Files.newOutputStream(jar)) {
             new JarOutputStream(file, manifest).close();

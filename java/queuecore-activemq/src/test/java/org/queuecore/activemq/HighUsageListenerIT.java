@@ -27,7 +27,7 @@ class HighUsageListenerIT {
     }
 
     @Test
-    void aCursorGetsAllEventsFromItsMark() throws Exception {
+    void aCursorGetsAllEventsFromItsHighWaterMark() throws Exception {
         memory.setLimit(100);
         memory.setExecutor(new ThreadPoolExecutor(0, 1, 0, TimeUnit.SECONDS, new SynchronousQueue<>()) {
             @Override
@@ -39,11 +39,11 @@ class HighUsageListenerIT {
         FilePendingMessageCursor cursor = new FilePendingMessageCursor(new EmptyBroker(), "test", false);
         cursor.setSystemUsage(system);
         memory.addUsageListener(cursor);
-        for (int mark : new int[] {70, 70, 30}) {
-            cursor.setMemoryUsageHighWaterMark(mark);
-            assertEquals(0, eventsOnTheWayTo(mark - 1));
-            assertEquals(6, eventsOnTheWayTo(mark + 5));
-            assertEquals(6, eventsOnTheWayTo(mark - 1));
+        for (int threshold : new int[] {70, 70, 30}) {
+            cursor.setMemoryUsageHighWaterMark(threshold);
+            assertEquals(0, eventsOnTheWayTo(threshold - 1));
+            assertEquals(6, eventsOnTheWayTo(threshold + 5));
+            assertEquals(6, eventsOnTheWayTo(threshold - 1));
             eventsOnTheWayTo(0);
         }
         memory.addUsageListener(new FilePendingMessageCursor(new EmptyBroker(), "a subclass", false) { });

@@ -32,7 +32,7 @@ class PagingBrowserIT extends PagingFixture {
 
     @Test
     void openBrowsersLeaveTheReserveToConsumers() throws Exception {
-        broker.start(folder, "mebibytes=16", "useCache=false");
+        broker.start(directory, "mebibytes=16", "useCache=false");
         fill(broker, "WORK", 50);
         for (int queue = 0; queue < 8; queue++) {
             fill(broker, "IDLE" + queue, 40);
@@ -55,7 +55,7 @@ class PagingBrowserIT extends PagingFixture {
 
     @Test
     void aQueueWithAnOpenBrowserBorrowsOnlyWhileItHasAConsumer() throws Exception {
-        broker.start(folder, "mebibytes=16", "useCache=false", "producerFlowControl=false");
+        broker.start(directory, "mebibytes=16", "useCache=false", "producerFlowControl=false");
         fill(broker, "WORK", 100);
         broker.occupy(100);
         try (Endpoint client = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
@@ -72,8 +72,8 @@ class PagingBrowserIT extends PagingFixture {
     void aBrowserGetsNoLessThanFromAnUnchangedBroker() throws Exception {
         try (BrokerProcess unchanged = new BrokerProcess()) {
             for (int percent : new int[] {0, 80, 95, 99, 100}) {
-                int control = browse(unchanged, folder.resolve("unchanged" + percent), percent);
-                int messages = browse(broker, folder.resolve("agent" + percent), percent);
+                int control = browse(unchanged, directory.resolve("unchanged" + percent), percent);
+                int messages = browse(broker, directory.resolve("agent" + percent), percent);
                 assertTrue(messages >= control, messages + " instead of " + control + " at " + percent + " %");
                 assertEquals(percent < 100, control > 0, control + " at " + percent + " %");
             }

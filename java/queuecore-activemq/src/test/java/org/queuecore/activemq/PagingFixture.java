@@ -24,7 +24,7 @@ abstract class PagingFixture {
     @Parameter
     Mode mode;
     @TempDir
-    Path folder;
+    Path directory;
 
     @BeforeParameterizedClassInvocation
     static void launch(Mode mode) throws IOException {
@@ -47,7 +47,7 @@ abstract class PagingFixture {
     }
 
     void startWithBacklog(int messages, String... settings) throws Exception {
-        broker.start(folder, settings);
+        broker.start(directory, settings);
         fill(broker, "WORK", messages);
         broker.restart();
     }

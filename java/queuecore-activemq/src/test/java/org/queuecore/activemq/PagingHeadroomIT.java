@@ -21,7 +21,7 @@ class PagingHeadroomIT extends PagingFixture {
     @ParameterizedTest
     @ValueSource(booleans = {true, false})
     void aCacheThatGoesOffAfterPlainAndTransactedSendsLosesNothing(boolean hasAudit) throws Exception {
-        broker.start(folder, "enableAudit=" + hasAudit);
+        broker.start(directory, "enableAudit=" + hasAudit);
         fill(broker, "WORK", 1);
         try (Endpoint sender = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
             sender.sendRange(1, 300);
@@ -42,7 +42,7 @@ class PagingHeadroomIT extends PagingFixture {
     @ParameterizedTest
     @ValueSource(ints = {75, 98})
     void moreThanAShareOfMessagesExpiresInOneScan(int percent) throws Exception {
-        broker.start(folder, "mebibytes=4");
+        broker.start(directory, "mebibytes=4");
         broker.occupy(percent);
         try (Endpoint sender = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
             sender.producer.setTimeToLive(ExpiryClock.TIME_TO_LIVE);
@@ -58,7 +58,7 @@ class PagingHeadroomIT extends PagingFixture {
 
     @Test
     void expiryLeavesMemoryWhenMessagesAreLargerThanShares() throws Exception {
-        broker.start(folder, "mebibytes=1");
+        broker.start(directory, "mebibytes=1");
         for (int queue = 0; queue < 100; queue++) {
             fill(broker, "IDLE" + queue, 2);
         }
@@ -75,7 +75,7 @@ class PagingHeadroomIT extends PagingFixture {
 
     @Test
     void messagesExpireWhenTheReserveIsSpent() throws Exception {
-        broker.start(folder, "mebibytes=8", "useCache=false");
+        broker.start(directory, "mebibytes=8", "useCache=false");
         try (Endpoint large = Endpoint.sender(broker, "LARGE", AUTO_ACKNOWLEDGE);
                 Endpoint shortLived = Endpoint.sender(broker, "IDLE", AUTO_ACKNOWLEDGE)) {
             large.send(0, 1 << 20);
@@ -94,7 +94,7 @@ class PagingHeadroomIT extends PagingFixture {
 
     @Test
     void aWildcardSubscriberDoesNotTakeAShareForEachTopic() throws Exception {
-        broker.start(folder, "mebibytes=2");
+        broker.start(directory, "mebibytes=2");
         drain(broker, "topic://T.>", 0);
         broker.occupy(70);
         for (int topic = 0; topic < 5; topic++) {
@@ -120,7 +120,7 @@ class PagingHeadroomIT extends PagingFixture {
     @ParameterizedTest
     @ValueSource(ints = {3, 20})
     void expiredMessagesBehindLiveOnesLeaveMemoryToProducers(int queues) throws Exception {
-        broker.start(folder, "mebibytes=1", "useCache=false");
+        broker.start(directory, "mebibytes=1", "useCache=false");
         for (int queue = 0; queue < queues; queue++) {
             try (Endpoint sender = Endpoint.sender(broker, "IDLE" + queue, AUTO_ACKNOWLEDGE)) {
                 for (int number = 0; number < 20; number++) {

@@ -42,25 +42,25 @@ class PagingIT extends PagingFixture {
     }
 
     /**
-     * Returns whether the mode under test includes the fixes that mode {@code cure} makes. Each {@link Mode} includes
+     * Returns whether the mode under test includes the fixes of mode {@code fixedBy}. Each {@link Mode} includes
      * the fixes of the modes declared before it.
      */
-    private boolean has(Mode cure) {
-        return mode.compareTo(cure) >= 0;
+    private boolean has(Mode fixedBy) {
+        return mode.compareTo(fixedBy) >= 0;
     }
 
-    private void assertFigure(String figure, int leastWithout, Mode cure, int mostWith) throws IOException {
+    private void assertFigure(String figure, int leastWithout, Mode fixedBy, int mostWith) throws IOException {
         int value = broker.number(figure);
         String text = testName + ", paging=" + mode + ": " + figure + " " + value;
         if (Boolean.getBoolean("figures")) {
             System.out.println(text);
         }
-        assertTrue(has(cure) ? value <= mostWith : value >= leastWithout, text);
+        assertTrue(has(fixedBy) ? value <= mostWith : value >= leastWithout, text);
     }
 
     /** Starts a broker with the given number of messages per destination, all in the store and none in memory. */
     private void startWithBacklogs(Map<String, Integer> backlogs) throws Exception {
-        broker.start(folder, "mebibytes=512");
+        broker.start(directory, "mebibytes=512");
         for (Map.Entry<String, Integer> backlog : backlogs.entrySet()) {
             drain(broker, backlog.getKey(), 0); // For a topic, this creates the durable subscription.
             try (Endpoint sender = Endpoint.sender(broker, backlog.getKey(), SESSION_TRANSACTED)) {
@@ -68,7 +68,7 @@ class PagingIT extends PagingFixture {
                 sender.session.commit();
             }
         }
-        broker.start(folder);
+        broker.start(directory);
     }
 
     /**
@@ -101,7 +101,7 @@ class PagingIT extends PagingFixture {
 
     @Test
     void idleQueues() throws Exception {
-        broker.start(folder);
+        broker.start(directory);
         fillIdleQueues();
         assertFigure("percent", 100, Mode.TRUE, 98);
         if (has(Mode.TRUE)) {
@@ -125,7 +125,7 @@ class PagingIT extends PagingFixture {
             assertNull(receiver.consumer.receive(STALL_MILLIS));
         }
         // Per-queue memory limits prevent the stall without paging.
-        broker.start(folder.resolve("limited"), "memoryLimit=" + (10 << 20));
+        broker.start(directory.resolve("limited"), "memoryLimit=" + (10 << 20));
         fillIdleQueues();
         fill(broker, "EMPTY", 1);
         drain(broker, "WORK", 2000);
@@ -160,7 +160,7 @@ class PagingIT extends PagingFixture {
         startWithBacklogs(Map.of("WORK", 5000, "SLOW1", 3000, "SLOW2", 2949, "BATCH", 1000));
         try (Endpoint first = Endpoint.holder(broker, "SLOW1");
                 Endpoint second = Endpoint.holder(broker, "SLOW2")) {
-            Message held = first.expectRange(0, 3000);
+            Message inFlight = first.expectRange(0, 3000);
             second.expectRange(0, 2949);
             assertTrue(broker.number("percent") >= 100);
             if (has(Mode.CONSUMERS)) {
@@ -176,7 +176,7 @@ class PagingIT extends PagingFixture {
                     received++;
                 }
                 assertTrue(has(Mode.CONSUMERS) ? received < 1000 : received == 0, received + " messages");
-                held.acknowledge();
+                inFlight.acknowledge();
                 if (!has(Mode.CONSUMERS)) {
                     assertNull(batch.consumer.receive(STALL_MILLIS));
                     broker.ask("expire", ".*");

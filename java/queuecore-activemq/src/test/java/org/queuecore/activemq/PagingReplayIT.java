@@ -41,7 +41,7 @@ class PagingReplayIT extends PagingFixture {
     }
 
     private void expectEachMessageOnce(int producersBefore, int producersAfter, boolean isForwarded) throws Exception {
-        broker.start(folder);
+        broker.start(directory);
         try (Endpoint plain = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE);
                 Endpoint transacted = Endpoint.sender(broker, "WORK", SESSION_TRANSACTED)) {
             plain.connection.setUseAsyncSend(true);

@@ -31,7 +31,7 @@ class PagingRulesIT extends PagingFixture {
 
     @Test
     void anUrgentMessageOvertakesTheCache() throws Exception {
-        broker.start(folder, "prioritizedMessages=true");
+        broker.start(directory, "prioritizedMessages=true");
         try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
             broker.occupy(94);
             sender.producer.setPriority(5);
@@ -44,7 +44,7 @@ class PagingRulesIT extends PagingFixture {
 
     @Test
     void aConsumerThatKeepsUpIsServedFromMemory() throws Exception {
-        broker.start(folder);
+        broker.start(directory);
         broker.occupy(98);
         try (Endpoint receiver = Endpoint.receiver(broker, "WORK", AUTO_ACKNOWLEDGE)) {
             fill(broker, "WORK", 100);
@@ -103,7 +103,7 @@ class PagingRulesIT extends PagingFixture {
 
     @Test
     void aStalledQueueGetsItsShareOnceThatIsFree() throws Exception {
-        broker.start(folder, "mebibytes=8", "useCache=false");
+        broker.start(directory, "mebibytes=8", "useCache=false");
         fill(broker, "WORK", 5);
         try (Endpoint sender = Endpoint.sender(broker, "LARGE", AUTO_ACKNOWLEDGE)) {
             sender.send(0, 1 << 20);
@@ -125,7 +125,7 @@ class PagingRulesIT extends PagingFixture {
 
     @Test
     void stuckConsumersLeaveAMessageOfTheReserveToEachQueue() throws Exception {
-        broker.start(folder, "mebibytes=8", "useCache=false");
+        broker.start(directory, "mebibytes=8", "useCache=false");
         fill(broker, "WORK", 30);
         for (int queue = 0; queue < 10; queue++) {
             fill(broker, "STUCK." + queue, 20);
@@ -142,7 +142,7 @@ class PagingRulesIT extends PagingFixture {
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
     void idleQueuesThatAnOperatorLooksIntoLeavePagesToConsumers(boolean isSearch) throws Exception {
-        broker.start(folder, "mebibytes=16", "useCache=false");
+        broker.start(directory, "mebibytes=16", "useCache=false");
         fill(broker, "WORK", 50);
         for (int queue = 0; queue < 8; queue++) {
             fill(broker, "IDLE" + queue, 40);
@@ -183,7 +183,7 @@ class PagingRulesIT extends PagingFixture {
     @Test
     @Tag("slow")
     void withoutFlowControlSendsPassAFullBrokerButTransactionsHaveNoLimit() throws Exception {
-        broker.start(folder, "mebibytes=4", "producerFlowControl=false");
+        broker.start(directory, "mebibytes=4", "producerFlowControl=false");
         broker.occupy(100);
         fill(broker, "WORK", 100);
         drain(broker, "WORK", 100);
@@ -210,7 +210,7 @@ class PagingRulesIT extends PagingFixture {
 
     @Test
     void aRecoveredXaMessageAmongCachedOnesIsDelivered() throws Exception {
-        broker.start(folder);
+        broker.start(directory);
         XATransactionId id = new XATransactionId();
         id.setGlobalTransactionId(new byte[] {1});
         id.setBranchQualifier(new byte[] {1});
@@ -243,7 +243,7 @@ class PagingRulesIT extends PagingFixture {
     @Tag("jdbc")
     @Tag("slow")
     void aDuplicateOfACachedMessageStrandsNoBacklog() throws Exception {
-        broker.start(folder, "store=jdbc", "mebibytes=1");
+        broker.start(directory, "store=jdbc", "mebibytes=1");
         fill(broker, "SOURCE", 1);
         assertEquals(1, broker.number("copy", "SOURCE", "WORK"));
         try (Endpoint sender = Endpoint.sender(broker, "WORK", AUTO_ACKNOWLEDGE)) {
@@ -257,7 +257,7 @@ class PagingRulesIT extends PagingFixture {
     @Tag("jdbc")
     @Tag("slow")
     void jdbcGoesOnAtEachLevel() throws Exception {
-        broker.start(folder, "store=jdbc", "mebibytes=4", "useCache=false");
+        broker.start(directory, "store=jdbc", "mebibytes=4", "useCache=false");
         for (int percent : new int[] {94, 100}) {
             broker.occupy(0);
             fill(broker, "WORK", 50);

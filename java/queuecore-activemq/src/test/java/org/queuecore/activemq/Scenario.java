@@ -105,9 +105,9 @@ enum Scenario {
                 trial.send("WORK" + queue, 10, 6 * PERCENT, 0);
             }
             trial.fillIdleQueues();
-            BlockingQueue<Message> held = new LinkedBlockingQueue<>();
+            BlockingQueue<Message> inFlight = new LinkedBlockingQueue<>();
             for (int queue = 0; queue < 8; queue++) {
-                trial.receiver("WORK" + queue, ActiveMQSession.INDIVIDUAL_ACKNOWLEDGE).consumer.setMessageListener(held::add);
+                trial.receiver("WORK" + queue, ActiveMQSession.INDIVIDUAL_ACKNOWLEDGE).consumer.setMessageListener(inFlight::add);
             }
             while (!trial.isFull()) {
                 Thread.sleep(10);
@@ -120,7 +120,7 @@ enum Scenario {
             new Thread(sends).start();
             for (int acknowledged = 0; acknowledged < 20 && !sends.isDone(); Thread.sleep(100)) {
                 if (trial.isFull() && trial.broker.number("callbacks") > 0) { // The producer is blocked.
-                    Message next = held.poll(trial.timeoutMillis(0), TimeUnit.MILLISECONDS);
+                    Message next = inFlight.poll(trial.timeoutMillis(0), TimeUnit.MILLISECONDS);
                     if (next == null) {
                         return 0;
                     }

@@ -28,7 +28,7 @@ class StartIT {
     private static final String NOT_ACTIVE = "WARN org.queuecore - queuecore is not active";
 
     @TempDir
-    private Path folder;
+    private Path directory;
 
     /** A program with a broker. */
     public static final class Program {
@@ -52,8 +52,8 @@ class StartIT {
     private String start(String... options) throws Exception {
         List<String> command = new ArrayList<>(List.of(System.getProperty("java.home") + "/bin/java", "-XX:TieredStopAtLevel=1"));
         command.addAll(List.of(options));
-        command.addAll(List.of("-cp", folder + ":" + System.getProperty("java.class.path"), Program.class.getName()));
-        Process process = new ProcessBuilder(command).directory(folder.toFile()).redirectErrorStream(true).start();
+        command.addAll(List.of("-cp", directory + ":" + System.getProperty("java.class.path"), Program.class.getName()));
+        Process process = new ProcessBuilder(command).directory(directory.toFile()).redirectErrorStream(true).start();
         String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
         assertEquals(0, process.waitFor(), output);
         return output;
@@ -92,7 +92,7 @@ class StartIT {
     }
 
     @Test
-    void theFolderForTemporaryFilesIsRelative() throws Exception {
+    void theDirectoryForTemporaryFilesIsRelative() throws Exception {
         String output = start(AGENT, "-Djava.io.tmpdir=new/tmp");
         assertContains(ACTIVE, output);
         assertContains("Paging is off", output);
@@ -107,8 +107,8 @@ class StartIT {
             int at = code.lastIndexOf(pushByte + (char) percent) + 1;
             byte[] changed = code.getBytes(StandardCharsets.ISO_8859_1);
             changed[at]--;
-            Files.createDirectories(folder.resolve(file).getParent());
-            Files.write(folder.resolve(file), changed);
+            Files.createDirectories(directory.resolve(file).getParent());
+            Files.write(directory.resolve(file), changed);
         }
     }
 
@@ -140,7 +140,7 @@ class StartIT {
 
     @Test
     void anotherAgentHasLoadedTheClasses() throws Exception {
-        Path jar = folder.resolve("other.jar");
+        Path jar = directory.resolve("other.jar");
         Manifest manifest = new Manifest();
         manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
         manifest.getMainAttributes().putValue("Premain-Class", OtherAgent.class.getName());

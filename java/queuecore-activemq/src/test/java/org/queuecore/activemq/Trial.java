@@ -25,7 +25,7 @@ final class Trial implements AutoCloseable {
     private final int fillPerMille;
     private final boolean usesCache;
     private final int goal;
-    private final Path folder;
+    private final Path directory;
     private final List<Endpoint> clients = new ArrayList<>();
 
     /**
@@ -38,8 +38,8 @@ final class Trial implements AutoCloseable {
         this.fill = (int) fill;
         fillPerMille = (int) Math.round(fill * 10);
         this.goal = goal;
-        folder = Files.createTempDirectory(parent, "broker");
-        broker.start(folder, "useCache=" + usesCache);
+        directory = Files.createTempDirectory(parent, "broker");
+        broker.start(directory, "useCache=" + usesCache);
     }
 
     /**
@@ -56,7 +56,7 @@ final class Trial implements AutoCloseable {
      */
     void fillIdleQueues() throws Exception {
         closeClients();
-        broker.start(folder, "useCache=" + usesCache, "mebibytes=" + MEBIBYTES);
+        broker.start(directory, "useCache=" + usesCache, "mebibytes=" + MEBIBYTES);
         List<Endpoint> senders = List.of(sender("IDLE0", SESSION_TRANSACTED), sender("IDLE1", SESSION_TRANSACTED));
         for (int i = 0, missing = fillPerMille; missing > 0 && i < 100; i++, missing = fillPerMille - broker.number("perMille")) {
             senders.get(i % 2).send(i, missing > 50 ? 4 * PERCENT : PERCENT / 4);

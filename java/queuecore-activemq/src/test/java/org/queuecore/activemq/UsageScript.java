@@ -128,10 +128,10 @@ final class UsageScript implements LongFunction<List<String>> {
             case 8:
                 lines.add("waits " + usage.notifyCallbackWhenNotFull(() -> lines.add("callback " + step)));
                 break;
-            // Move the usage to within one byte of the high-water mark or the limit.
+            // Move the usage to within one byte of the high-water threshold or the limit.
             case 9:
-                long mark = usage.getLimit() * (random.nextBoolean() ? 70 : 100) / 100;
-                usage.increaseUsage(Math.max(mark - usage.getUsage() + random.nextInt(3) - 1, -leastUsage(usage)));
+                long threshold = usage.getLimit() * (random.nextBoolean() ? 70 : 100) / 100;
+                usage.increaseUsage(Math.max(threshold - usage.getUsage() + random.nextInt(3) - 1, -leastUsage(usage)));
                 break;
             default:
                 if (random.nextBoolean()) {
@@ -148,7 +148,7 @@ final class UsageScript implements LongFunction<List<String>> {
      * {@code hasSpace}.
      */
     private void describe(MemoryUsage usage) {
-        int mark = random.nextBoolean() ? 70 : random.nextInt(130) - 5;
+        int threshold = random.nextBoolean() ? 70 : random.nextInt(130) - 5;
         SystemUsage system = new SystemUsage() {
             @Override
             public MemoryUsage getMemoryUsage() {
@@ -157,8 +157,8 @@ final class UsageScript implements LongFunction<List<String>> {
         };
         VMPendingMessageCursor cursor = new VMPendingMessageCursor(false);
         cursor.setSystemUsage(system);
-        cursor.setMemoryUsageHighWaterMark(mark);
-        lines.add(usage.getName() + " " + mark + " " + usage.isFull() + " " + cursor.hasSpace() + " " + usage.isFull(mark));
+        cursor.setMemoryUsageHighWaterMark(threshold);
+        lines.add(usage.getName() + " " + threshold + " " + usage.isFull() + " " + cursor.hasSpace() + " " + usage.isFull(threshold));
         if (random.nextInt(3) == 0) {
             lines.add(usage.getPercentUsage() + " " + usage.getUsage() + " " + usage);
         }
