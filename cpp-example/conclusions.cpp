@@ -8,11 +8,11 @@ using namespace scales;
 
 namespace {
 
-// What sentences call the baselines that tables label "before" and "proposed fix".
+// The names that prose uses for the baselines, which tables label "before" and "proposed fix".
 constexpr const char* the_original = "the original design";
 constexpr const char* the_fix = "the proposed fix";
 
-// "fewer than the original design and more than the proposed fix"
+// Returns a phrase such as "fewer than the original design and more than the proposed fix".
 std::string against_both(const Outcome& outcome, const Scale& scale) {
     const Order to_original = scale.order(outcome.queuecore, outcome.incident), to_fix = scale.order(outcome.queuecore, outcome.fix);
     if (to_original == to_fix) return scale.words(to_fix) + " both " + the_original + " and " + the_fix;
@@ -23,7 +23,8 @@ double largest(const Outcome& outcome) { return std::max({outcome.incident, outc
 
 constexpr std::array baselines{std::pair{the_original, &Outcome::incident}, std::pair{the_fix, &Outcome::fix}};
 
-// "3.0 times as fast as the proposed fix", for each baseline with a clear result. A disturbed row supports only "faster than".
+// Returns a phrase such as "3.0 times as fast as the proposed fix" for each baseline with a clear result. A disturbed
+// row only supports "faster than".
 std::vector<std::string> speedups(const Outcome& rates) {
     std::vector<std::string> clauses;
     for (const auto& [name, baseline] : baselines) {
@@ -37,7 +38,8 @@ std::vector<std::string> speedups(const Outcome& rates) {
     return clauses;
 }
 
-// "slower than the proposed fix with 1 thread", for each baseline that has rows in this order. An empty order selects the unclear rows.
+// Returns a phrase such as "slower than the proposed fix with 1 thread" for each baseline that has rows with this
+// ordering. An empty ordering selects the unclear rows.
 std::vector<std::string> rows_in(std::optional<Order> order, const std::vector<CounterRates>& below_the_limit,
                                  const Outcome& at_the_limit) {
     std::vector<std::string> clauses;

@@ -1,4 +1,4 @@
-// Replays three incidents, with queuecore and without. See README.md.
+// Replays three incidents with and without queuecore. See README.md.
 #include "options.hpp"
 #include "output/chart.hpp"
 #include "output/file.hpp"
@@ -17,7 +17,7 @@ void run(const Options& options) {
     const std::string page = options.folder + "/index.html";
     const std::string chart = options.folder + "/incident.svg";
     std::filesystem::create_directories(options.folder);
-    // A wrong path should not cost the results of a long run.
+    // Check the paths first, so that a wrong one does not lose the results of a long run.
     if (!options.json_file.empty()) require_writable(options.json_file);
     require_writable(page);
     if (options.history) require_writable(chart);

@@ -89,7 +89,7 @@ void require_memory(const std::string& options, double bytes) {
     }
 }
 
-// What no value shows by itself.
+// Checks the constraints that no single option's validator can check.
 void check_together(const HistorySettings& history, const UsageSettings& usage, const CursorSettings& cursor) {
     const std::set<int> different(usage.threads.begin(), usage.threads.end());
     if (different.size() < usage.threads.size()) throw CLI::ValidationError("--threads", "each thread count may appear only once");

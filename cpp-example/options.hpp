@@ -1,4 +1,4 @@
-// The command line.
+// Parses the command line.
 #pragma once
 
 #include "cursor/incident.hpp"
@@ -18,5 +18,5 @@ struct Options {
     std::optional<CursorSettings> cursor;
 };
 
-// Ends the program after --help, and with status 2 after a message about a wrong argument.
+// Exits after --help, and exits with status 2 after reporting an invalid argument.
 Options parse_options(int count, char** arguments);

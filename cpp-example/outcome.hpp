@@ -1,16 +1,16 @@
-// The figures that the summary and the conclusions judge.
+// The measurements that the summary and the conclusions evaluate.
 #pragma once
 
 #include "output/text.hpp"
 #include "report.hpp"
 
-// One figure of a run.
+// One measurement of a run, for each contender.
 struct Outcome {
     double incident, fix, queuecore;
     double ratio_error = 1; // the factor by which a disturbance may have changed the ratio of any two
 };
 
-// Takes one column of a table whose last row is queuecore's.
+// Extracts one column of a table whose last row is queuecore's.
 inline Outcome outcome_of(const Table& table, std::size_t column, std::size_t incident_row = 0, std::size_t fix_row = 1) {
     const auto value = [&](const Row& row) { return row.values[column].value_or(0); };
     return {value(table.rows[incident_row]), value(table.rows[fix_row]), value(table.rows.back())};
@@ -31,7 +31,7 @@ struct CursorOutcomes {
     Outcome reads, most_percent, messages_per_second, delivered_beside_idle_queue, reads_beside_idle_queue;
 };
 
-// What it took to deliver the backlogs of many queues.
+// The cost of delivering the backlogs of many queues.
 struct Drain {
     double reads, round_trips;
 };

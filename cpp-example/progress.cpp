@@ -7,7 +7,7 @@
 
 namespace {
 
-// A terminal gets one line that changes, and a log a new line now and then.
+// On a terminal, one line is updated in place. In a log, a new line is appended periodically.
 const bool is_terminal = isatty(STDERR_FILENO) != 0;
 const std::chrono::milliseconds interval(is_terminal ? 250 : 3000);
 constexpr const char* erase_line = "\r\033[K";

@@ -1,4 +1,4 @@
-// Shows on standard error how far a long run has come. A short one shows nothing.
+// Shows the progress of a long run on standard error. A short run prints nothing.
 #pragma once
 
 #include <chrono>
@@ -11,7 +11,7 @@ class Progress {
     Progress& operator=(const Progress&) = delete;
     ~Progress();
 
-    // `done` is from 0 to 1. Reads the clock, so it is not for each message.
+    // `done` ranges from 0 to 1. This function reads the clock, so do not call it per message.
     void update(double done);
 
   private:

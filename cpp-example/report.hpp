@@ -1,4 +1,4 @@
-// What the replay of one incident has found. The files in output/ show it in the terminal, on a page and as JSON.
+// The results of replaying one incident. The files in output/ render them for the terminal, as HTML and as JSON.
 #pragma once
 
 #include <optional>

@@ -10,7 +10,7 @@ Finding judge(const std::string& measure, const Outcome& outcome, const Scale& s
     return {measure, scale.text(outcome.incident), scale.text(outcome.fix), scale.text(outcome.queuecore), verdict};
 }
 
-// A contender that stalls makes few reads, but that is no win.
+// A contender that stalls makes few reads, which must not count as a win.
 Finding judge_reads_beside_idle_queue(const CursorOutcomes& outcomes) {
     const Outcome& delivered = outcomes.delivered_beside_idle_queue;
     Finding finding = judge("Store reads while an idle queue fills memory", outcomes.reads_beside_idle_queue, scales::count, Order::less);

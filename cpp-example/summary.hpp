@@ -5,8 +5,8 @@
 
 std::vector<Finding> summarize_history(const Outcome& megabytes, const Outcome& pause_milliseconds);
 
-// Has rows for the fewest and the most threads, for each other run that queuecore has lost, and for the limit. A row's verdict is
-// "unclear" if its own disturbance could have changed it.
+// Includes rows for the lowest and highest thread counts, for every other run that queuecore lost, and for the run at
+// the limit. A row's verdict is "unclear" if its own disturbance could have changed it.
 std::vector<Finding> summarize_usage(const std::vector<CounterRates>& below_the_limit, const Outcome& at_the_limit);
 
 std::vector<Finding> summarize_cursor(const CursorOutcomes& outcomes);

@@ -34,7 +34,7 @@ struct Journal : queuecore::Store {
     }
 };
 
-// Any thread can wake the dispatcher, even before it sleeps.
+// Any thread can wake the dispatcher, and a wake-up that arrives before it sleeps is not lost.
 class Alarm {
   public:
     void ring() {

@@ -1,4 +1,4 @@
-// A bare cursor, with the constructor of the baselines.
+// Adapts a bare cursor to the constructor of the baselines.
 #pragma once
 
 #include "incident.hpp"

@@ -1,10 +1,11 @@
-// The two ways to read a backlog that the report describes, with the calls of queuecore's cursor. All messages have one size.
+// The two strategies for reading a backlog that the incident report describes, with the interface of queuecore's
+// cursor. All messages have the same size.
 #pragma once
 
 #include "incident.hpp"
 #include <queuecore.hpp>
 
-// The memory of all queues.
+// Tracks the memory of all queues.
 class BaselineMemory {
   public:
     explicit BaselineMemory(std::uint64_t limit) : limit_(limit) {}
@@ -34,7 +35,7 @@ class BaselineQueue {
         last_ = last;
     }
 
-    // Returns whether a new message stays in memory. Only the idle queue gets any, so they are merely counted.
+    // Returns whether a new message is cached. Only the idle queue receives new messages, so they are merely counted.
     bool push(const qc_message& message) {
         if (!broker_.is_below_high_water_mark()) return false;
         broker_.increase(message.size_bytes);

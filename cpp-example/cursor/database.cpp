@@ -9,7 +9,7 @@ Database::Database(const std::string& file, std::uint64_t messages, std::uint64_
     sqlite3* database = nullptr;
     const int status = sqlite3_open(file.c_str(), &database);
     database_.reset(database);
-    // The open file lives on without a name. SQLite writes to such a file only if it keeps no journal.
+    // The open file remains usable after it is unlinked, but SQLite only writes to such a file if journaling is off.
     std::remove(file.c_str());
     check(status);
     run("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; CREATE TABLE messages (sequence INTEGER PRIMARY KEY, body BLOB)");
@@ -67,7 +67,7 @@ std::size_t Database::fetch(std::uint64_t first, std::uint64_t last, std::size_t
             out[count++] = {sequence, reinterpret_cast<std::uintptr_t>(kept), static_cast<std::uint32_t>(kept->size()), 0};
         });
     } catch (...) {
-        // The cursor does not get these.
+        // Free the bodies that were already loaded, because the cursor never receives them.
         for (std::size_t i = 0; i < count; ++i) discard(out[i]);
         throw;
     }

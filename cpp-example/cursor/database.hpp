@@ -1,4 +1,4 @@
-// The store: messages in SQLite.
+// The demo's message store, backed by SQLite.
 #pragma once
 
 #include <queuecore/owning.hpp>
@@ -6,7 +6,8 @@
 
 class Database : public queuecore::Store {
   public:
-    // Creates the file, with the sequences from 1 to `messages`. It is unlinked at once, so no end of the program leaves it.
+    // Creates the file with sequence numbers 1 to `messages`. The file is unlinked immediately, so it is never left
+    // behind, however the program exits.
     Database(const std::string& file, std::uint64_t messages, std::uint64_t message_size);
 
     // Reads for a baseline or a bare cursor. The address of a loaded body is in qc_message::user.

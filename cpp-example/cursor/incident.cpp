@@ -16,16 +16,16 @@
 
 namespace {
 
-// Producers send to a queue without consumers, for as long as it keeps their messages in memory.
+// Producers send to a queue without consumers for as long as it caches their messages.
 template <typename Queue>
 void fill(Queue& idle, const CursorSettings& settings) {
     qc_message message{1, 0, static_cast<std::uint32_t>(settings.message_size), 0};
     while (idle.push(message)) ++message.sequence;
 }
 
-// The queues take turns. A consumer takes all that it can get, and acknowledges a message when it gets nothing. A broker would
-// pull only after on_ready, and delete the message from the store; here it stays for the next run. Socket writes complete at once,
-// but only after the peak memory has been sampled.
+// Serves the queues round-robin. A consumer pulls everything available, and acknowledges one message whenever a pull
+// returns nothing. A real broker would pull only after on_ready, and would delete the message from the store, whereas
+// the demo keeps it for the next run. Socket writes complete immediately after the peak memory has been sampled.
 template <typename Queue>
 Row drain(const Label& label, Database& database, const CursorSettings& settings, bool has_idle_queue) {
     typename Queue::Memory broker(settings.limit);
@@ -36,7 +36,7 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
     for (std::uint64_t i = 0; i < settings.queues; ++i) queues.emplace_back(broker, database, settings).open(i * each + 1, (i + 1) * each);
 
     const auto backlog = static_cast<double>(each * settings.queues);
-    std::vector<std::deque<qc_message>> held(queues.size());
+    std::vector<std::deque<qc_message>> in_flight(queues.size());
     std::vector<qc_message> page(settings.page);
     std::uint64_t delivered = 0;
     double most_bytes = 0;
@@ -48,12 +48,12 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
             const auto pulled = static_cast<std::ptrdiff_t>(queues[i].pull(page.data(), page.size()));
             most_bytes = std::max(most_bytes, static_cast<double>(broker.bytes()));
             std::for_each(page.begin(), page.begin() + pulled, [&](const qc_message& sent) { queues[i].on_sent(sent.sequence); });
-            held[i].insert(held[i].end(), page.begin(), page.begin() + pulled);
-            is_moving = is_moving || !held[i].empty();
-            if (pulled > 0 || held[i].empty()) continue;
-            queues[i].ack(held[i].front().sequence);
-            database.discard(held[i].front());
-            held[i].pop_front();
+            in_flight[i].insert(in_flight[i].end(), page.begin(), page.begin() + pulled);
+            is_moving = is_moving || !in_flight[i].empty();
+            if (pulled > 0 || in_flight[i].empty()) continue;
+            queues[i].ack(in_flight[i].front().sequence);
+            database.discard(in_flight[i].front());
+            in_flight[i].pop_front();
             if (++delivered % 1024 == 0) progress.update(static_cast<double>(delivered) / backlog);
         }
     }
@@ -63,8 +63,8 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
     return {label, {messages, static_cast<double>(database.reads), messages / seconds.count(), most_percent}};
 }
 
-// The fix and queuecore are so close that noise would decide a single run. So these rows take turns for some rounds, and
-// each gets the median of its throughputs. Their counts are the same in each round.
+// The proposed fix and queuecore are so close that noise would decide a single run. These rows therefore alternate for
+// several rounds, and each reports its median throughput. Their counts are the same in every round.
 std::vector<Row> drain_in_turns(Database& database, const CursorSettings& settings, bool has_idle_queue) {
     constexpr std::size_t throughput_column = 2;
     const int max_rounds = has_idle_queue ? 1 : 9; // beside that queue, the fix has no throughput to compare
@@ -98,7 +98,7 @@ Table compare(const std::string& key, const std::string& caption, Database& data
             rows};
 }
 
-// From a row of compare_many_queues.
+// Extracts the results from a row of compare_many_queues.
 Drain drain_of(const Row& row) { return {row.values[1].value_or(0), row.values[3].value_or(0)}; }
 
 } // namespace

@@ -1,8 +1,9 @@
-// Queues have a backlog in their store that is larger than the broker's memory: https://issues.apache.org/jira/browse/AMQ-4495
+// Replays https://issues.apache.org/jira/browse/AMQ-4495, in which the queues' backlogs are larger than the broker's
+// memory.
 //
-// Their consumers have a large prefetch, so they hold all that fits into memory, and acknowledge it one message after the other.
-// ActiveMQ then read one message at a time. Its resolution reads whole pages below 70 % of the limit, and so reads nothing at all
-// while other queues hold that much.
+// The consumers have a large prefetch window, so their messages in flight fill the memory, and they acknowledge one
+// message at a time. ActiveMQ then also read one message at a time. The proposed fix reads whole pages while the usage
+// is below 70 % of the limit, so it reads nothing at all while other queues use that much.
 #pragma once
 
 #include "../report.hpp"
@@ -25,7 +26,7 @@ struct CursorSettings {
     // The backlog of all queues together is six times the limit.
     std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
 
-    // Returns qc_cursor_options or qc_queue_options with the same page as the baselines have.
+    // Returns qc_cursor_options or qc_queue_options with the same page size as the baselines.
     template <typename QueueOptions>
     QueueOptions page_options() const {
         QueueOptions options{};
@@ -34,8 +35,8 @@ struct CursorSettings {
         return options;
     }
 
-    // The third table divides that backlog among 1,000 queues, or fewer if it is too small. Their consumers' windows take 42 % of
-    // a limit of its own.
+    // The third table divides that backlog among 1,000 queues, or fewer if it is too small. It uses a separate limit,
+    // of which the consumers' prefetch windows fill 42 %.
     static constexpr std::uint64_t window = 20, messages_per_small_queue = 96;
     CursorSettings with_many_queues() const {
         CursorSettings many = *this;
@@ -44,7 +45,7 @@ struct CursorSettings {
         return many;
     }
 
-    // A page and a message of each queue may come on top of the limit, and each message has its bookkeeping. Once bodies are
+    // Each queue may exceed the limit by a page and a message, and each message requires bookkeeping. Once bodies are
     // released, far more messages can be in flight.
     double most_bytes() const {
         const std::uint64_t in_memory = std::max(limit, with_many_queues().limit) / message_size + page + queues;
@@ -53,5 +54,5 @@ struct CursorSettings {
     }
 };
 
-// The store is a file without a name, on the folder's disk.
+// The store is an unlinked file on the given directory's file system.
 Report replay_cursor(const CursorSettings& settings, const std::string& folder);

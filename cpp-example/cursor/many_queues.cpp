@@ -11,7 +11,7 @@
 
 namespace {
 
-// The proposed fix reads a whole page whatever the credit is, and keeps the rest.
+// The proposed fix reads a whole page regardless of the credit, and caches the remainder.
 class PagedBaseline {
   public:
     using Memory = BaselineMemory;
@@ -40,8 +40,8 @@ class PagedBaseline {
     std::vector<qc_message> page_;
 };
 
-// In one round trip, each consumer acknowledges what it had when that began, one message after the other, and asks for another one
-// each time. A broker would pull only where a queue is ready.
+// In one round trip, each consumer acknowledges the messages that it had in flight at the start, one at a time, and
+// asks for another message after each. A real broker would pull only from queues that are ready.
 template <typename Queue>
 Row drain(const Label& label, Database& database, const CursorSettings& settings) {
     typename Queue::Memory broker(settings.limit);
@@ -54,7 +54,7 @@ Row drain(const Label& label, Database& database, const CursorSettings& settings
     double delivered = 0, round_trips = 0, most_bytes = 0;
     const auto fill_window = [&](std::size_t queue) {
         std::array<qc_message, CursorSettings::window> out{};
-        // To a bare cursor, a pull of 0 would say that the consumers have left.
+        // A bare cursor would interpret a pull of 0 messages as the departure of its consumers.
         while (const std::size_t credit = out.size() - held[queue].size()) {
             const std::size_t count = queues[queue].pull(out.data(), credit);
             if (count == 0) break;

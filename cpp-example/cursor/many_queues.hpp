@@ -1,4 +1,4 @@
-// Many queues with a backlog share one limit. All their consumers' windows would fit into it, but not a whole page for each.
+// Many queues with a backlog share one limit, which fits all their prefetch windows, but not a whole page per queue.
 #pragma once
 
 #include "../report.hpp"

@@ -1,12 +1,12 @@
-// Queues of an owning group, with the calls of the baselines. The replays pull at each queue in turn and have no clock, so
-// they call neither next_ready() nor tick(). A broker needs both: see docs/cursor.md.
+// Adapts the queues of an owning group to the interface of the baselines. The replays pull from the queues round-robin
+// and have no clock, so they call neither next_ready() nor tick(). A real broker requires both: see docs/cursor.md.
 #pragma once
 
 #include "incident.hpp"
 #include <queuecore/owning.hpp>
 
-// Keeps each body until its acknowledgement. As in the report, the queue has no limit of its own. As with the baselines, a message
-// counts only the bytes of its body.
+// Keeps each body until it is acknowledged. As in the incident report, the queue has no limit of its own. As with the
+// baselines, only a message's body counts towards the limit.
 template <typename Store>
 class OwningQueue {
     // All queues read from one store, which outlives them.
@@ -33,13 +33,13 @@ class OwningQueue {
 
     void open(std::uint64_t first, std::uint64_t last) { group_.open(id_, first, last); }
 
-    // Returns whether the new message stays in memory.
+    // Returns whether the new message is cached.
     bool push(const qc_message& message) {
         std::string body(message.size_bytes, '\0');
         return group_.push(id_, message.sequence, message.size_bytes, std::move(body)) == queuecore::owning::Pushed::cached;
     }
 
-    // The bodies stay with the group, so the messages in `out` have none to discard.
+    // The group owns the bodies, so the messages in `out` have none to discard.
     std::size_t pull(qc_message* out, std::size_t credit) {
         return group_.pull(id_, credit, [&](const auto& message) { *out++ = {message.sequence, 0, message.size_bytes, 0}; });
     }
@@ -52,8 +52,8 @@ class OwningQueue {
     qc_queue_id id_{};
 };
 
-// Has the broker's limit as its own. A queue stops reading at 70 % of its own limit, so for a single queue this is the rule of the
-// proposed fix.
+// Uses the broker's limit as the queue's own. A queue stops reading at 70 % of its own limit, so a single queue then
+// follows the same rule as the proposed fix.
 template <typename Store>
 class LimitedQueue : public OwningQueue<Store> {
   public:

@@ -1,15 +1,15 @@
-// Our reimplementation of the map that BlazingMQ keeps its message IDs in, as an opponent for benchmarks and
-// for the demo. Do not use it in a broker.
+// Our reimplementation of the map in which BlazingMQ keeps its message IDs, as a baseline for the benchmarks and the
+// demo. Do not use it in a broker.
 //
-// It follows the algorithm of bmqc::OrderedHashMapWithHistory, written afresh:
-// - a hash table with a prime number of buckets and a chain per bucket. When there are more entries than buckets, every
-//   entry moves to a table of twice the size, in one call
-// - one list of all entries, live and historical, in the order of insertion
-// - entries come from a pool that never shrinks
-// - gc() works through the list from the oldest entry on. When it stops at its batch size, each insert collects another
-//   batch, until one finds nothing more. Before BlazingMQ was changed after the incident, only gc() itself did that
+// It is written from scratch, and follows the algorithm of bmqc::OrderedHashMapWithHistory:
+// - The hash table uses chaining and a prime number of buckets. When there are more entries than buckets, a single call
+//   rehashes every entry into a table of twice the size.
+// - One list holds all entries, live and historical, in insertion order.
+// - Entries come from a pool that never shrinks.
+// - gc() scans the list from the oldest entry. If it stops at its batch size, each insert collects another batch until
+//   one finds nothing more. At the time of the incident, only gc() itself collected entries.
 //
-// One thread at a time. Times are nanoseconds of a clock that does not go back.
+// The map is not thread-safe. Times are in nanoseconds of a monotonic clock.
 
 #ifndef BLAZINGMQ_MAP_HPP
 #define BLAZINGMQ_MAP_HPP
@@ -22,7 +22,7 @@
 #include <utility>
 #include <vector>
 
-// Key: 16 bytes, trivially copyable.
+// Key must be trivially copyable and 16 bytes long.
 template <typename Key, typename Value>
 class BlazingmqMap {
     static_assert(sizeof(Key) == 16, "a message ID has 16 bytes");
@@ -74,10 +74,10 @@ class BlazingmqMap {
         return entry != nullptr && entry->state != Entry::historical ? entry : nullptr;
     }
 
-    // Returns whether the key is there, live or historical.
+    // Returns whether the key is present, either live or historical.
     bool is_in_history(const Key& key) const { return *find_link(key) != nullptr; }
 
-    // The message was acknowledged.
+    // Call this when the message has been acknowledged.
     void erase(Entry* entry, std::int64_t now) {
         --size_;
         if (entry->state == Entry::live_and_passed || now >= entry->expires_at) {
@@ -88,7 +88,7 @@ class BlazingmqMap {
         }
     }
 
-    // Visits up to `batch` expired entries. Returns how many; less than 0 if there are more.
+    // Visits up to `batch` expired entries. Returns their number, negated if more remain.
     std::int64_t gc(std::int64_t now, std::int64_t batch) {
         std::int64_t visited = 0;
         while (next_to_collect_ != nullptr && now >= next_to_collect_->expires_at) {
@@ -110,7 +110,7 @@ class BlazingmqMap {
         return visited;
     }
 
-    // Keeps the table and the pool.
+    // Removes all entries, but keeps the memory of the table and the pool.
     void clear() {
         std::fill(buckets_.begin(), buckets_.end(), nullptr);
         while (oldest_ != nullptr) recycle(std::exchange(oldest_, oldest_->newer));
@@ -136,7 +136,7 @@ class BlazingmqMap {
         return static_cast<std::uint64_t>(product) ^ static_cast<std::uint64_t>(product >> 64U);
     }
 
-    // The pointer to the entry with this key, or the null pointer at the end of its chain.
+    // Returns the link to the entry with this key, or the null link at the end of its chain.
     Entry** find_link(const Key& key) const {
         auto* link = const_cast<Entry**>(&buckets_[hash(key) % buckets_.size()]);
         while (*link != nullptr && std::memcmp(&(*link)->key, &key, sizeof key) != 0) link = &(*link)->next_in_bucket;

@@ -25,12 +25,12 @@ qc_key message_id(std::uint64_t number) {
     return key;
 }
 
-// The history should have its normal size by then.
+// Returns when the stall begins. The history should have reached its steady-state size by then.
 double stall_begin(const HistorySettings& settings) {
     return std::min(settings.window + 3 * cleanup_interval, settings.duration / 2);
 }
 
-// The dispatcher's loop. It adds a row to the table, and a line to the chart.
+// Runs the dispatcher's loop, and adds a row to the table and a line to the chart.
 template <typename Map>
 void replay(const Label& label, Map map, const HistorySettings& settings, Table& table, LineChart& chart) {
     const auto rate = static_cast<double>(settings.rate);
@@ -44,7 +44,7 @@ void replay(const Label& label, Map map, const HistorySettings& settings, Table&
     Progress progress("Deduplication, " + label.name);
 
     for (std::uint64_t message = 0;; ++message) {
-        // The dispatcher is just as fast as the producers, so what has piled up during the stall never gets less.
+        // The dispatcher is exactly as fast as the producers, so the backlog from the stall never shrinks.
         const double arrival = static_cast<double>(message) / rate;
         const double lag = arrival < stall_begin(settings) ? 0 : settings.stall;
         const double second = arrival + lag;

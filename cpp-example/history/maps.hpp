@@ -1,4 +1,4 @@
-// The maps of message IDs, with the calls that the dispatcher makes. Times are nanoseconds.
+// Adapts the maps of message IDs to the calls that the dispatcher makes. Times are in nanoseconds.
 #pragma once
 
 #include "blazingmq_map.hpp"
@@ -9,7 +9,7 @@ struct MapSize {
     std::uint64_t bytes;
 };
 
-// BlazingMQ's map. The report's three rivals differ in how it is cleaned up.
+// BlazingMQ's map. The three baselines from the incident report differ only in how they clean it up.
 class RivalMap {
   public:
     using Message = BlazingmqMap<qc_key, std::uint64_t>::Entry*;
@@ -36,7 +36,7 @@ class QueuecoreMap {
 
     explicit QueuecoreMap(std::int64_t window) : history_(window) {}
 
-    // No ID comes twice here. A broker would look at is_duplicate().
+    // The replay never repeats an ID. A real broker would check is_duplicate().
     Message insert(const qc_key& id, std::uint64_t value, std::int64_t now) { return history_.insert(id, value, now).entry; }
     void acknowledge(Message message, std::int64_t /*now*/) { history_.erase(message); }
     bool clean_up(std::int64_t /*now*/) { return false; }

@@ -10,12 +10,12 @@ class Stopwatch {
   public:
     template <typename Call>
     void time(Call call) {
-        // The processor time is too slow to read for each call.
+        // Reading the CPU time is too slow to do for every call.
         if (++calls_ % 256 == 0) processor_before_ = processor_time();
         const auto begin = std::chrono::steady_clock::now();
         call();
         const std::chrono::nanoseconds taken = std::chrono::steady_clock::now() - begin;
-        // Another program may have had the processor meanwhile. Its time does not count.
+        // Cap the result at the CPU time used, because another process may have preempted this one during the call.
         if (taken > longest_) longest_ = std::max(longest_, std::min(taken, processor_time() - processor_before_));
     }
 

@@ -8,7 +8,7 @@
 
 namespace {
 
-// Narrow enough to be read on a phone, where the chart is scaled down.
+// The chart is narrow enough to stay readable when a phone scales it down.
 constexpr double width = 420, line_height = 18;
 constexpr std::size_t letters_of_a_caption_line = 44;
 
@@ -23,7 +23,7 @@ text { font: 14px system-ui, sans-serif; fill: #444 } path { fill: none }
 </style>
 )";
 
-// A rival has the same colour in all charts.
+// A baseline has the same colour in all charts.
 std::string colour(const std::string& name, bool is_own) {
     if (is_own) return "own";
     if (name.find(before_label) != std::string::npos) return "incident";
@@ -59,7 +59,7 @@ class Svg {
     std::ostringstream svg_;
 };
 
-// An axis from 0, with at most five steps of 1, 2 or 5 times a power of ten.
+// An axis that starts at 0, with at most five steps of 1, 2 or 5 times a power of ten.
 struct Axis {
     explicit Axis(double highest) {
         highest = std::max(highest, 1.0);

@@ -24,7 +24,7 @@ class DeferSignals {
     sigset_t before_{};
 };
 
-// In place, since the path may be a link or /dev/stdout, which a rename would replace.
+// Write in place, because the path may be a link or /dev/stdout, which a rename would replace.
 void write(const std::string& path, const std::string& text, std::ios::openmode mode) {
     std::ofstream file(path, mode);
     if (!(file << text << std::flush)) throw std::system_error(errno, std::generic_category(), "cannot write " + path);

@@ -1,12 +1,13 @@
-// Writes results so that an interrupted run leaves the files as they were. The first two calls throw if the file cannot be written.
+// Writes results so that an interrupted run leaves existing files intact. The first two functions throw if the file
+// cannot be written.
 #pragma once
 
 #include <string>
 
-// Changes nothing, and leaves no new file.
+// Checks the path without changing an existing file or leaving a new one behind.
 void require_writable(const std::string& path);
-// Signals such as Ctrl-C wait until the file is whole. No other thread may be running.
+// Signals such as Ctrl-C are deferred until the file is complete. No other thread may be running.
 void write_file(const std::string& path, const std::string& text);
 
-// The file need not exist yet. False if a path is empty, or cannot be resolved.
+// The file need not exist yet. Returns false if either path is empty or cannot be resolved.
 bool is_same_file(const std::string& first, const std::string& second);

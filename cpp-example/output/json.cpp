@@ -8,7 +8,7 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-// A count has no decimals.
+// Counts are written without decimals.
 Json number(double value) { return value == std::floor(value) ? Json(std::llround(value)) : Json(value); }
 
 Json rows_of(const Table& table) {

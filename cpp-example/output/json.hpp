@@ -1,4 +1,5 @@
-// The reports for other programs: {"history": {"settings": {...}, "tables": {"maps": {"queuecore": {"most_ids": ...}}}}}
+// Formats the reports as JSON, for other programs:
+// {"history": {"settings": {...}, "tables": {"maps": {"queuecore": {"most_ids": ...}}}}}
 #pragma once
 
 #include "../report.hpp"

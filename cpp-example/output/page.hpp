@@ -1,4 +1,4 @@
-// The reports as one HTML page with charts.
+// Formats the reports as one HTML page with charts.
 #pragma once
 
 #include "../report.hpp"

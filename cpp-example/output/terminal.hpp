@@ -1,4 +1,4 @@
-// Reports as plain text.
+// Formats the reports as plain text.
 #pragma once
 
 #include "../report.hpp"

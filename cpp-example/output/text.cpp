@@ -7,7 +7,7 @@
 
 namespace {
 
-// Divides by the factor until the number is below it, and names the unit.
+// Divides the number by the factor until it is smaller than the factor, and appends the matching unit.
 std::string scaled(double number, double factor, const std::array<const char*, 5>& units) {
     std::size_t unit = 0;
     for (; number >= factor && unit + 1 < units.size(); ++unit) number /= factor;

@@ -1,13 +1,20 @@
-// Feeds made-up measurements to the parts of the demo that judge them, and prints the result for test_demo.py.
-//   decisions warning ROOT...: each ROOT is a moment, with files as in /proc and /sys. Only processor 1 is permitted. The rows lie
-//   between the moments, and have 1, 2, ... threads.
-//   decisions error ROOT ROOT: prints the factor by which a ratio that was measured between two such moments may be wrong.
-//   decisions rounds (FIGURE STEAL_PERCENT)...: measures a row with these attempts, and prints what it makes of them.
-//   decisions history|cursor|usage NUMBER...: three numbers are the incident's, the fix's and queuecore's. history has memory and
-//   pauses. cursor has reads, memory and throughput, then messages and reads beside an idle queue.
-//   usage has the rates at the limit, then those with 1, 2, ... threads.
-//   decisions disturbed NUMBER...: like usage, but each row has a fourth number, its steal time in percent.
-//   decisions summary KIND NUMBER...: the same, but prints the measure and the verdict of each row of the summary.
+// Feeds synthetic measurements to the parts of the demo that evaluate them, and prints the result for test_demo.py.
+//
+// decisions warning ROOT...
+//     Each ROOT is a snapshot, with files as in /proc and /sys. The process may only use CPU 1. Each row is measured
+//     between two consecutive snapshots, with 1, 2, ... threads.
+// decisions error ROOT ROOT
+//     Prints the factor by which a ratio that was measured between two such snapshots may be wrong.
+// decisions rounds (FIGURE STEAL_PERCENT)...
+//     Measures a row whose attempts have these results, and prints the outcome.
+// decisions history|cursor|usage NUMBER...
+//     The numbers come in triples: original design, proposed fix and queuecore. history expects memory and pauses.
+//     cursor expects reads, memory and throughput, and then messages and reads beside an idle queue. usage expects the
+//     throughput at the limit, and then with 1, 2, ... threads.
+// decisions disturbed NUMBER...
+//     Like usage, but each row has a fourth number, its steal time in percent.
+// decisions summary KIND NUMBER...
+//     Takes the same numbers, but prints the measure and the verdict of each row of the summary.
 #include "../conclusions.hpp"
 #include "../summary.hpp"
 #include "../usage/rounds.hpp"

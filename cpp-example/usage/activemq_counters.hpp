@@ -1,6 +1,7 @@
-// Our reimplementations of ActiveMQ's memory counter, as opponents for benchmarks and for the demo. Do not use them in a broker.
+// Our reimplementations of ActiveMQ's memory counter, as baselines for the benchmarks and the demo. Do not use them in
+// a broker.
 //
-// Both have the calls of queuecore::Usage that a broker makes for each message. All threads may use them at any time.
+// Both are thread-safe, and provide the per-message calls of queuecore::Usage.
 #pragma once
 
 #include <atomic>
@@ -9,7 +10,7 @@
 #include <mutex>
 #include <shared_mutex>
 
-// The counter as ActiveMQ has it: a read-write lock guards the bytes and their percentage.
+// ActiveMQ's original counter, in which a read-write lock guards the bytes and their percentage.
 class LockedCounter {
   public:
     explicit LockedCounter(std::int64_t limit, LockedCounter* parent = nullptr) : limit_(limit), parent_(parent) {}
@@ -32,7 +33,7 @@ class LockedCounter {
     }
     bool is_full() const { return (parent_ != nullptr && parent_->is_full()) || percent() >= 100; }
 
-    // Looks at this level only.
+    // Checks only this level, not its parents.
     void wait_for_space() {
         if (percent() < 100) return;
         std::unique_lock lock(mutex_);
@@ -47,8 +48,9 @@ class LockedCounter {
     std::condition_variable_any has_space_;
 };
 
-// The counter of ActiveMQ's pull request 2671: the bytes are an atomic number, and a thread takes the lock only if it has
-// changed the percentage. The pull request divides twice: by the limit, and by the step to which percentages are rounded.
+// The counter of ActiveMQ's pull request 2671. It keeps the bytes in an atomic counter, and a thread takes the lock
+// only if it has changed the percentage. The pull request divides twice: by the limit, and by the step to which
+// percentages are rounded.
 template <bool divides_twice = true>
 class AtomicCounter {
   public:
@@ -65,7 +67,7 @@ class AtomicCounter {
     int percent() const { return static_cast<int>(percent_); }
     bool is_full() const { return (parent_ != nullptr && parent_->is_full()) || percent_ >= 100; }
 
-    // Looks at this level only.
+    // Checks only this level, not its parents.
     void wait_for_space() {
         if (percent_ < 100) return;
         std::unique_lock lock(mutex_);
@@ -82,7 +84,8 @@ class AtomicCounter {
 
     [[gnu::cold]] void publish() {
         const std::lock_guard lock(mutex_);
-        // Another thread may count after this one has read the bytes, compare with the old percentage, and see no change.
+        // Repeat until the percentage is stable, because another thread may change the bytes after this one has read
+        // them, compare with the old percentage, and see nothing to publish.
         do {
             const std::int64_t percent = percent_of(bytes_);
             if (percent_.exchange(percent) >= 100 && percent < 100) has_space_.notify_all();

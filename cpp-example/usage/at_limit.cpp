@@ -16,15 +16,15 @@ constexpr int producers = 16, consumers = 4;
 constexpr std::chrono::milliseconds one_run{200};
 
 // ActiveMQ waits first and counts later, so each producer can exceed the limit by a message.
-template <typename Rival>
-void take_memory(Rival& counter) {
+template <typename Baseline>
+void take_memory(Baseline& counter) {
     counter.wait_for_space();
     counter.increase(message_size);
 }
 
 void take_memory(queuecore::Usage& usage) { usage.acquire(message_size).detach(); }
 
-// A consumer needs a microsecond for a message.
+// A consumer spends one microsecond per message.
 void deliver() {
     const auto end = std::chrono::steady_clock::now() + std::chrono::microseconds(1);
     while (std::chrono::steady_clock::now() < end) {
@@ -44,7 +44,7 @@ struct Run {
 template <typename Counter>
 Run run() {
     Counter counter(limit);
-    // All messages are alike, so a queue is a number: how many messages are in it.
+    // All messages are identical, so a queue is just a count of its messages.
     struct alignas(128) Queue {
         std::atomic<std::int64_t> messages{0};
     };

@@ -28,7 +28,7 @@ void add_processors(ProcessorTimes& times, const std::set<int>& processors, cons
         double user = 0, nice = 0, system = 0, idle = 0, io_wait = 0, interrupts = 0, soft_interrupts = 0, stolen = 0;
         std::istringstream(line) >> name >> user >> nice >> system >> idle >> io_wait >> interrupts >> soft_interrupts >> stolen;
         if (names.count(name) == 0) continue;
-        // Interrupts are not other programs: our own threads cause many when they wake each other.
+        // Interrupts do not count as other processes, because our own threads cause many when they wake each other.
         const double busy = user + nice + system;
         times.busy += busy / ticks_per_second;
         times.stolen += stolen / ticks_per_second;

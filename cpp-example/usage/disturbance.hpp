@@ -7,12 +7,12 @@
 #include <string>
 #include <vector>
 
-// The numbers of the processors that this process may use.
+// The IDs of the CPUs that this process may use.
 std::set<int> permitted_processors();
 
 // The kernel's totals at one moment. A total that the kernel does not provide is 0.
 struct ProcessorTimes {
-    // Seconds on the permitted processors: in total, in any process, in this process, and withheld by a hypervisor.
+    // Seconds on the permitted CPUs: in total, in any process, in this process, and stolen by a hypervisor.
     double all = 0, busy = 0, own = 0, stolen = 0;
     // The scheduling periods of the CPU quotas above this process, those in which it was throttled, and the CPU seconds that this cost.
     double quota_periods = 0, throttled_periods = 0, throttled = 0;

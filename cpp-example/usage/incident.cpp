@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::chrono::milliseconds one_run{60};
 
-// Its figures are millions of messages per second.
+// The row's results are in millions of messages per second.
 RowResult measure(int threads) {
     return measure_row([threads](int /*round*/) {
         return std::vector{messages_per_second<LockedCounter>(threads, one_run) / 1e6,

@@ -10,7 +10,7 @@
 #include <thread>
 #include <vector>
 
-// What a broker does with its counters for one message. Returns false if the memory seems full.
+// Performs a broker's memory accounting for one message. Returns false if the memory appears to be full.
 template <typename Counter>
 bool count_message(Counter& destination, const Counter& broker) {
     destination.increase(1024);
@@ -21,7 +21,7 @@ bool count_message(Counter& destination, const Counter& broker) {
     return !is_full && percent < 100 && !is_broker_full;
 }
 
-// A broker and its 16 destinations. With more than two levels, tenants stand between them.
+// A broker and its 16 destinations. With more than two levels, tenants form the levels in between.
 template <typename Counter>
 class CounterTree {
   public:
@@ -49,7 +49,7 @@ void count_messages(Counter& destination, const Counter& broker, std::int64_t me
     }
 }
 
-// The rate of so many threads together. Each of them keeps to one destination.
+// Returns the combined throughput of this many threads, each of which uses one destination.
 template <typename Counter>
 double messages_per_second(int threads, std::chrono::milliseconds duration, std::size_t levels = 2) {
     constexpr std::int64_t batch = 64;

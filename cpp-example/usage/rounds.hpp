@@ -11,7 +11,8 @@ inline constexpr int max_attempts_per_round = 3;
 
 struct RowResult {
     std::vector<double> medians; // of each figure that a round returns
-    // That of the median round. Most rounds were disturbed no more than this, and each median lies among their results.
+    // The disturbance of the median round. Most rounds were disturbed no more than this, and each median lies among
+    // their results.
     Disturbance disturbance;
     std::vector<Disturbance> repeats; // for each round that was repeated, the disturbance of its first attempt
 
@@ -23,5 +24,5 @@ struct RowResult {
 // counts. That choice never looks at the figures, so it cannot favour a contender.
 RowResult measure_row(const std::function<std::vector<double>(int)>& run_round, const std::function<ProcessorTimes()>& read_times);
 
-// The same with the times of this machine.
+// Like the overload above, but reads this machine's CPU times.
 RowResult measure_row(const std::function<std::vector<double>(int)>& run_round);

@@ -58,7 +58,7 @@ class ModelRun {
     struct Subscription {
         std::string queue;
         std::size_t prefetch;
-        std::map<std::uint64_t, int> held{}; // each order's number by its sequence number
+        std::map<std::uint64_t, int> in_flight{}; // each order's number by its sequence number
     };
 
     std::size_t pick(std::size_t choices) { return random_() % choices; }
@@ -155,20 +155,20 @@ class ModelRun {
         CHECK(number < first_since_restart_ || message.sequence > last_sequence_before_restart_);
         highest_sequence_ = std::max(highest_sequence_, message.sequence);
         next->second.holder = id;
-        consumer.held[message.sequence] = number;
-        CHECK_AT_MOST(consumer.held.size(), consumer.prefetch);
+        consumer.in_flight[message.sequence] = number;
+        CHECK_AT_MOST(consumer.in_flight.size(), consumer.prefetch);
         // A requeue inside the pull would let the pull's later messages overtake, so those calls are left out.
         const std::size_t choice = pick(300);
         if (may_call_back_ && (choice < 43 || (choice >= 70 && choice < 100))) make_call(choice);
     }
 
     void settle_one(ConsumerId id, std::size_t choice) {
-        std::map<std::uint64_t, int>& held = consumers_.at(id).held;
-        if (held.empty()) return;
-        const auto [sequence, number] = *std::next(held.begin(), pick(held.size()));
+        std::map<std::uint64_t, int>& in_flight = consumers_.at(id).in_flight;
+        if (in_flight.empty()) return;
+        const auto [sequence, number] = *std::next(in_flight.begin(), pick(in_flight.size()));
         rig_.broker->consumers().on_sent(id, sequence);
         if (choice < 60) return;
-        held.erase(sequence);
+        in_flight.erase(sequence);
         if (choice < 70) {
             rig_.broker->consumers().reject(id, sequence);
             if (messages_.count(number) != 0) messages_[number].holder = 0;
@@ -179,7 +179,7 @@ class ModelRun {
     }
 
     void complete_writes(ConsumerId id) {
-        for (const auto& message : consumers_.at(id).held) rig_.broker->consumers().on_sent(id, message.first);
+        for (const auto& message : consumers_.at(id).in_flight) rig_.broker->consumers().on_sent(id, message.first);
     }
 
     void unsubscribe(ConsumerId id) {
@@ -233,7 +233,7 @@ class ModelRun {
         });
         wait_on_loop([this] {
             for (const auto& consumer : consumers_) {
-                while (!consumer.second.held.empty()) settle_one(consumer.first, 99);
+                while (!consumer.second.in_flight.empty()) settle_one(consumer.first, 99);
             }
             return rig_.broker->disk_quota().bytes() <= 0;
         });

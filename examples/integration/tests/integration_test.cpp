@@ -208,13 +208,13 @@ TEST_CASE("a_hung_consumer_does_not_block_one_that_acknowledges_in_batches") {
     Rig rig(store, room_for(20));
     Queue& queue = rig.add_filled("a", 150);
     rig.paging.on_subscribe(1, queue, 50);
-    const std::vector<Sequence> held = rig.receive(1, 50);
+    const std::vector<Sequence> in_flight = rig.receive(1, 50);
     rig.paging.on_subscribe(2, queue, 50);
-    rig.acknowledge(2, held); // is ignored, because another consumer has them
+    rig.acknowledge(2, in_flight); // is ignored, because another consumer has them
     for (int batch = 0; batch < 2; ++batch) rig.acknowledge(2, rig.receive(2, 50));
     rig.sockets.close(1);
-    CHECK(rig.receive(2, 50) == held);
-    rig.acknowledge(2, held);
+    CHECK(rig.receive(2, 50) == in_flight);
+    rig.acknowledge(2, in_flight);
     rig.check_counters();
 }
 

@@ -37,7 +37,7 @@ void measure(int queues) {
 
     std::vector<double> longest_tick, one_pass;
     for (int sweep = 0; sweep < 7; ++sweep) {
-        // With ticks of 10 ms, as in a broker, so that the processor's caches are cold.
+        // Tick every 10 ms, as a broker does, so that the CPU caches are cold.
         double longest = 0;
         for (const auto before = watch.longest()[0].duration; watch.longest()[0].duration == before; std::this_thread::sleep_for(10ms)) {
             longest = std::max(longest, milliseconds_of([&] { watch.tick(group); }));
