@@ -1,5 +1,6 @@
-// The load of the demo's first cursor table, with its store and its version of the fix for AMQ-4495. The consumer takes all that it
-// can get, and acknowledges one message whenever a pull returns nothing. So nearly each call finds the queue waiting for memory.
+// Runs the workload of the demo's first cursor table, with the demo's store and its version of the proposed fix for
+// AMQ-4495. The consumer pulls everything available, and acknowledges one message whenever a pull returns nothing.
+// Nearly every call therefore finds the queue waiting for memory.
 #include "full_broker.hpp"
 
 #include "../../cpp-example/cursor/bare_queue.hpp"
@@ -16,7 +17,7 @@ namespace {
 
 using Fix = BaselineQueue<Reads::whole_pages>;
 
-// A group with one queue, and the calls of a cursor.
+// Adapts a group with one queue to the interface of a cursor.
 class GroupOfOne {
   public:
     using Memory = queuecore::Usage;
@@ -33,7 +34,7 @@ class GroupOfOne {
     qc_queue_id id_;
 };
 
-// Returns the messages per second.
+// Returns the throughput in messages per second.
 template <typename Engine>
 double drain(RepeatingStore& store, const CursorSettings& settings) {
     const std::uint64_t messages = settings.messages_per_queue();

@@ -2,7 +2,7 @@
 
 #include <string>
 
-// Throughput relative to the report's fix: the lower median of the two sizes.
+// The throughput relative to the proposed fix, as the lower of the medians for the two sizes.
 struct FullBroker {
     double cursor;
     double group;

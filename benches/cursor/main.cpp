@@ -1,10 +1,10 @@
 // Measures what a cursor saves:
 //
-//   full broker   a consumer holds all that fits and acknowledges one message at a time, against the report's fix
+//   full broker   messages in flight fill the memory and are acknowledged one at a time, against the proposed fix
 //   slow store    a group with and without read-ahead, against a double buffer
-//   scaling       calls with ten times the queues, or held messages
+//   scaling       the cost of calls with ten times as many queues or messages in flight
 //
-// The variants take turns. The results are medians.
+// The variants are measured alternately, and the results are medians.
 #include "full_broker.hpp"
 #include "scaling.hpp"
 #include "slow_store.hpp"

@@ -1,5 +1,5 @@
-// Each row works on a few queues or messages among many, so that it shows the algorithm and not cache misses. The rows
-// "in turn" and "oldest" cannot: they go through all of them.
+// Each row works on a few queues or messages among many, so that it measures the algorithm rather than cache misses.
+// The exceptions are the rows "in turn" and "oldest", which have to visit all of them.
 #include "scaling.hpp"
 
 #include "../../tests/harness/median.hpp"

@@ -24,7 +24,7 @@ struct Queue {
 
     explicit Queue(const queuecore::Usage& broker) : cursor(queuecore::Usage(0, &broker), store) {}
     void push() { require(cursor.push({++pushed, 0, body_bytes, 0})); }
-    // The sequence, or 0.
+    // Returns the sequence number of the next message, or 0 if there is none.
     std::uint64_t pull() {
         qc_message message{};
         cursor.pull(&message, 1);

@@ -1,5 +1,5 @@
-// The owning group without and with read-ahead, against a double buffer by hand. The consumer runs on the dispatcher's thread: it
-// spins for each message, and has a prefetch of 32.
+// Compares the owning group, with and without read-ahead, with a hand-written double buffer. The consumer runs on the
+// dispatcher's thread, busy-waits for a while per message, and has a prefetch window of 32.
 #include "slow_store.hpp"
 
 #include "../../tests/harness/median.hpp"
@@ -28,7 +28,7 @@ struct Load {
 };
 
 struct Disk {
-    // Only the worker calls it.
+    // Only the worker thread calls this.
     Rows select(std::uint64_t first, std::size_t max_messages) {
         std::this_thread::sleep_for(load.delay);
         return sqlite.read(first, load.messages, max_messages);

@@ -1,4 +1,4 @@
-// A backlog in SQLite behind a delay, which a worker thread reads.
+// Measures how fast a worker thread drains a backlog from SQLite with added latency.
 #pragma once
 
 #include <string>

@@ -32,7 +32,7 @@ class Queuecore {
 
     explicit Queuecore(std::int64_t window) {
         auto options = queuecore::detail::sized<qc_history_options>();
-        options.hash_seed = 1;  // equal histories for `time_inserts`
+        options.hash_seed = 1;  // gives `time_inserts` identical histories
         queuecore::detail::check(qc_history_create(window, &options, &history_));
     }
     Queuecore(const Queuecore&) = delete;
@@ -84,7 +84,7 @@ class Blazingmq {
     explicit Blazingmq(std::int64_t window) : map_(window) {}
 
     Entry insert(const qc_key& key, std::int64_t now) {
-        // The broker collects from a timer. What that leaves is collected by inserts.
+        // The broker calls gc() from a timer, and inserts collect whatever that call leaves.
         if (++inserted_ % 1000 == 0) map_.gc(now, 1000);
         require(!map_.is_in_history(key));
         return map_.insert(key, 1, now).first;
@@ -96,7 +96,7 @@ class Blazingmq {
     std::uint64_t inserted_ = 0;
 };
 
-// What one would write around a plain hash map: a queue of keys by age, and a flag for live messages.
+// A hand-written history on a plain hash map, with a FIFO of keys by age and a flag for live messages.
 template <typename Map>
 class Plain {
   public:
@@ -144,7 +144,7 @@ struct BoostMap : Plain<boost::unordered_flat_map<qc_key, bool, Hash>> {
 };
 #endif
 
-// The same with hashbrown, in hashbrown.rs.
+// The same design on hashbrown, implemented in hashbrown.rs.
 struct HashbrownHistory;
 extern "C" {
 HashbrownHistory* hashbrown_new(std::int64_t window);

@@ -1,4 +1,4 @@
-//! What one would write around hashbrown: a queue of keys by age, and a flag for live messages. See engines.hpp.
+//! A hand-written history on hashbrown, with a FIFO of keys by age and a flag for live messages. See engines.hpp.
 #![allow(missing_docs, clippy::missing_safety_doc, clippy::undocumented_unsafe_blocks)]
 
 use hashbrown::HashMap;

@@ -1,4 +1,4 @@
-// Loads for compare.sh: Callgrind counts the instructions of each row.
+// Workloads for compare.sh, in which Callgrind counts the instructions of each row.
 #include "../instructions/count.hpp"
 #include "engines.hpp"
 

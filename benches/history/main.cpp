@@ -1,13 +1,13 @@
-// Measures what a message costs in a history: the check for a duplicate, the insert, the acknowledgement and
-// the cleanup, with 1,000 live messages and a steady number of entries.
+// Measures the per-message cost of a history: the duplicate check, the insert, the acknowledgement and the cleanup.
+// There are 1,000 live messages, and the number of entries is constant.
 //
-//   tight     message after message. Each one begins when the one before is finished, as in a dispatcher
-//   between   with other work between two messages: 256 random cache lines in 64 MB. Only the library's calls are timed.
-//             This is what a broker sees, whose dispatcher does other things between two messages
-//   prefetch  with 200 ns of computation before each insert, with and without a prefetch before that
+//   tight     processes messages back to back. Each starts after the previous one has finished, as in a dispatcher
+//   between   touches 256 random cache lines in 64 MB between messages, to imitate the other work of a broker's
+//             dispatcher. Only the library's calls are timed
+//   prefetch  computes for 200 ns before each insert, with and without a preceding prefetch
 //
-// All maps take turns in one process, and the results are medians of several rounds. The last line of each size
-// is not a map, but what a single cache miss costs.
+// All maps are measured alternately in one process, and the results are medians of several rounds. For comparison, the
+// last line of each size shows the cost of a single cache miss.
 #include "../../tests/harness/median.hpp"
 #include "engines.hpp"
 
@@ -33,8 +33,8 @@ namespace {
 
 constexpr std::size_t live_messages = 1000;
 constexpr std::size_t batch = 64;
-constexpr std::size_t settle = 100'000;  // so many messages after a map has grown, its size and memory are steady
-constexpr std::int64_t gap = 10'000;  // 100,000 messages a second
+constexpr std::size_t settle = 100'000;  // messages until a grown map's size and memory are steady
+constexpr std::int64_t gap = 10'000;  // 100,000 messages per second
 
 // ---------------------------------------------------------------------------------------------------------------- time
 
@@ -42,7 +42,7 @@ std::int64_t clock_ns() {
     return std::chrono::duration_cast<std::chrono::nanoseconds>(std::chrono::steady_clock::now().time_since_epoch()).count();
 }
 
-// Nothing of the measured work starts before or ends after a reading.
+// Reads the clock between fences, so that the CPU cannot move measured work across the reading.
 std::uint64_t ticks() {
 #if defined(__x86_64__)
     _mm_lfence();
@@ -54,7 +54,7 @@ std::uint64_t ticks() {
 #endif
 }
 
-// The processor finishes one message before it starts the next.
+// Makes the CPU finish one message before it starts the next.
 void finish() {
 #if defined(__x86_64__)
     _mm_lfence();
@@ -63,7 +63,7 @@ void finish() {
 
 struct Calibration {
     double ns_per_tick;
-    std::uint64_t reading;  // what two readings in a row are apart
+    std::uint64_t reading;  // the interval between two consecutive clock readings
 
     Calibration() {
         const std::int64_t begin = clock_ns();
@@ -93,7 +93,7 @@ qc_key make_key(std::uint64_t number) {
     return key;
 }
 
-// The memory that a broker uses between two messages.
+// Imitates the memory accesses that a broker makes between two messages.
 class OtherWork {
   public:
     void operator()() {
@@ -109,7 +109,7 @@ class OtherWork {
     std::uint64_t state_ = 1;
 };
 
-// Work without memory, each step of which needs the one before.
+// Runs a chain of dependent computations that does not access memory.
 void compute(std::uint64_t steps) {
     for (std::uint64_t i = 0, state = steps; i < steps; ++i) {
         state = mix(state);
@@ -124,7 +124,7 @@ double time_compute(std::uint64_t steps) {
     return static_cast<double>(clock_ns() - begin) / 2000;
 }
 
-// Not a map: it changes one random cache line in a table as large as the index of queuecore.
+// A reference for the cost of a cache miss. It writes one random cache line in a table as large as queuecore's index.
 class OneCacheLine {
   public:
     using Entry = int;
@@ -153,8 +153,8 @@ class OneCacheLine {
     std::unique_ptr<Line[], Free> lines_;
 };
 
-// Linux gives a program the huge pages that it asks for in the background, about 50 in a minute. A broker runs long
-// enough for that. This gets them at once (from Linux 6.1 on).
+// Linux provides requested huge pages in the background, at about 50 per minute. A broker runs long enough to get them
+// all, but a benchmark does not, so this function collapses the pages immediately. That requires Linux 6.1 or later.
 void get_huge_pages() {
     constexpr std::uintptr_t size = 2U << 20U;
     constexpr int collapse = 25;  // MADV_COLLAPSE
@@ -172,8 +172,8 @@ void get_huge_pages() {
     }
 }
 
-// A map with a steady number of entries: each message is erased 1,000 messages after its insert, and expires
-// when as many have followed as there are entries.
+// Keeps a map at a constant number of entries. Each message is erased 1,000 messages after its insert, and expires
+// after `entries` further messages.
 template <typename Engine>
 class Stream {
   public:
@@ -193,12 +193,12 @@ class Stream {
         for (std::uint64_t i = 0; i < count; ++i) message(make_key(sent_));
     }
 
-    // Nanoseconds per message.
+    // Returns the time per message in nanoseconds.
     double time_tight(std::uint64_t count) {
         return time_after(count, [](const qc_key&) {});
     }
 
-    // The same, including a call of `before` for each message.
+    // Like time_tight, but includes a call of `before` per message.
     template <typename Before>
     double time_after(std::uint64_t count, Before before) {
         std::int64_t spent = 0;
@@ -228,7 +228,7 @@ class Stream {
         return static_cast<double>(spent) * calibration.ns_per_tick / static_cast<double>(count);
     }
 
-    // In batches of 64. Only queuecore has them.
+    // Times inserts in batches of 64, which only queuecore supports.
     double time_batches(std::uint64_t count) {
         std::int64_t spent = 0;
         std::array<qc_key, batch> keys;
@@ -251,7 +251,7 @@ class Stream {
         return static_cast<double>(spent) / static_cast<double>(count / batch * batch);
     }
 
-    // The time of one insert, in ticks.
+    // Returns the duration of one insert, in ticks.
     std::uint64_t time_insert(const Calibration& calibration) {
         const qc_key key = make_key(sent_);
         typename Engine::Entry& entry = ring_[sent_ % live_messages];
@@ -308,7 +308,7 @@ struct Result {
     std::vector<double> tight, between;
 };
 
-// Fills one map after the other, and then lets them take turns.
+// Fills the maps one after another, and then measures them alternately.
 template <typename... Engines>
 void compare(const Plan& plan, const std::string& size, std::uint64_t entries, OtherWork& work, const Calibration& calibration) {
     std::tuple<Stream<Engines>...> streams((static_cast<void>(Engines::name), entries)...);
@@ -347,12 +347,12 @@ std::uint64_t resident_bytes() {
     return resident * 4096;
 }
 
-// The times of single inserts, in ticks. Three equal histories do each insert in turn.
+// The durations of single inserts, in ticks. Each insert is repeated in three identical histories.
 struct InsertTimes {
-    // The fastest of the three. That filters out interrupts, which take longer than an insert but do not hit all three. It can also
-    // favour the library, since the first history trains the branch predictor for the others.
+    // The fastest of the three. This filters out interrupts, which take longer than an insert but do not hit all three.
+    // It can also favour the library, because the first history trains the branch predictor for the others.
     std::vector<std::uint64_t> fastest;
-    // The first history's time, whatever has happened meanwhile.
+    // The first history's duration, including any interrupts.
     std::vector<std::uint64_t> unfiltered;
 };
 
@@ -371,7 +371,8 @@ InsertTimes time_inserts(std::uint64_t entries, std::uint64_t untimed, std::uint
     return times;
 }
 
-// The 99.99th percentile of inserts at a steady size, and the slowest insert while a history grows to that size.
+// Measures the 99.99th percentile of insert latency at a steady size, and the maximum while a history grows to that
+// size.
 void measure_pauses(const std::string& size, std::uint64_t entries, const Calibration& calibration) {
     const auto add_both = [&](const std::string& name, const InsertTimes& times, std::size_t slower_inserts) {
         const std::size_t rank = times.fastest.size() - slower_inserts - 1;
@@ -383,7 +384,7 @@ void measure_pauses(const std::string& size, std::uint64_t entries, const Calibr
     add_both("insert_slowest_" + size, time_inserts(entries, live_messages, entries, calibration), 0);
 }
 
-// One history from empty to its largest size and back.
+// Measures one history as it grows from empty to its largest size and shrinks again.
 void live_and_die(const Plan& plan, const Calibration& calibration) {
     const auto& [size, entries] = plan.sizes.back();
     const std::uint64_t resident_before = resident_bytes();
@@ -421,14 +422,15 @@ void live_and_die(const Plan& plan, const Calibration& calibration) {
     measure_pauses(size, entries, calibration);
 }
 
-// The median, and the distance between the quartiles.
+// Reports the median and the interquartile range.
 void add_ratio(const std::string& name, std::vector<double> ratios) {
     std::sort(ratios.begin(), ratios.end());
     add(name, median(ratios), "ratio");
     add(name + "_spread", ratios[ratios.size() * 3 / 4] - ratios[ratios.size() / 4], "ratio");
 }
 
-// The time with a prefetch, divided by that without: of the library's calls, and including the other work.
+// Reports the time with a prefetch relative to the time without, both for the library's calls alone and including the
+// other work.
 void compare_prefetch(const std::string& size, std::uint64_t entries) {
     Stream<Queuecore> stream(entries);
     stream.send(entries + settle);
@@ -450,7 +452,7 @@ void compare_prefetch(const std::string& size, std::uint64_t entries) {
     add("prefetch_" + size + "_with_work", median(total), "ratio");
 }
 
-// The time to restore a history, divided by that to insert the same keys in batches. The two take turns.
+// Measures the time to restore a history, relative to inserting the same keys in batches. The two alternate.
 double restore_ratio(std::uint64_t entries) {
     Queuecore restored(gap), inserted(gap);
     std::vector<qc_key> keys(64 * batch);
@@ -501,7 +503,7 @@ int main(int argc, char** argv) {
     if (!is_quick) plan = {{{"100k", 100'000}, {"1m", 1'000'000}, {"6m", 6'000'000}, {"20m", 20'000'000}}, 40'000, 10'000, 9};
 
     const Calibration calibration;
-    // First, while the process has no memory to reuse.
+    // Measure this first, while the process has no freed memory to reuse.
     live_and_die(plan, calibration);
     if (!has_option("--alone")) compare_all(plan, calibration);
     std::printf("insert_*: each insert counts with the fastest of three equal histories, unless the row is unfiltered\n");

@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::uint32_t message_bytes = 1024;
 
-// Has a message for each multiple of `step`.
+// A store that has a message for each multiple of `step`.
 struct SpacedStore : queuecore::Store {
     std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t /*max_bytes*/,
                       qc_message* out) override {

@@ -37,7 +37,7 @@ struct Batches : queuecore::Store {
     }
 };
 
-// The paths of a busy broker. The store answers later.
+// The code paths of a busy broker, whose store completes reads asynchronously.
 struct Busy : queuecore::Store {
     queuecore::Usage broker{1 << 30}, memory{0, &broker};
     queuecore::Cursor cursor{memory, *this};

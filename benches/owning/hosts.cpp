@@ -1,5 +1,5 @@
-// hosts ENGINE LOAD MESSAGES [times]: one load with a host that frees its bodies by hand, or with the owning group. run.py calls it.
-// With `times`, it prints the nanoseconds of each step.
+// hosts ENGINE LOAD MESSAGES [times]: runs one workload, either with a broker that frees its bodies manually or with
+// the owning group. With `times`, it prints the duration of each step in nanoseconds. run.py calls this program.
 #include <queuecore/owning.hpp>
 
 #include <array>
@@ -7,7 +7,7 @@
 
 namespace {
 
-// It allocates nothing itself, which would hide the cost of the layer.
+// A body allocates nothing itself, because that would hide the cost of the owning layer.
 using Body = std::array<std::uint64_t, 4>;
 constexpr std::uint32_t size_bytes = 100;
 constexpr std::size_t credit = 32;

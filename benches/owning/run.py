@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""run.py HOSTS_PROGRAM THREADS_PROGRAM: the cost of the owning group, against a host that allocates and frees each body by hand,
+"""run.py HOSTS_PROGRAM THREADS_PROGRAM: the cost of the owning group, against a broker that allocates and frees each body by hand,
 and that of a shared group, against a loop on one thread."""
 
 import re

@@ -1,6 +1,6 @@
-// The cost of a SharedGroup. run.py calls it.
-//   threads ENGINE LOAD MESSAGES   runs one load on one thread, for a count of its instructions
-//   threads                        prints the throughput of two threads, and the time of their reservations
+// Measures the cost of a SharedGroup. run.py calls this program.
+//   threads ENGINE LOAD MESSAGES   runs one workload on one thread, so that its instructions can be counted
+//   threads                        prints the throughput of two threads, and the latency of their reservations
 #include "../usage/spread.hpp"
 #include <queuecore/shared_group.hpp>
 
@@ -27,7 +27,7 @@ void serve(Group& group, qc_queue_id id, Queue& queue) {
     group.pull(id, credit - (queue.delivered - queue.acknowledged), [&](const auto& delivery) { queue.delivered = delivery.body.front(); });
 }
 
-// The loop of docs/cursor.md: it serves the ready queues when it has handled its events.
+// The event loop of docs/cursor.md, which serves the ready queues after it has handled its events.
 struct Loop {
     explicit Loop(const queuecore::Usage& parent) : group(parent) {
         group.on_signal([] {});
@@ -42,7 +42,7 @@ struct Loop {
     Group group;
 };
 
-// No call of these loads leaves work for a loop.
+// In these workloads, no call leaves work for an event loop.
 struct alignas(128) Shared : queuecore::owning::SharedGroup<Body, Queue> {
     explicit Shared(const queuecore::Usage& parent) : SharedGroup(parent, serve, [] { std::abort(); }) {}
     void end_of_events() {}
@@ -153,7 +153,7 @@ void print_reservations(std::uint64_t calls) {
 int main(int count, char** arguments) {
     if (count == 4) {
         const auto engine = std::string(arguments[1]) == "shared" ? run_alone<Shared> : run_alone<Loop>;
-        // On a second thread: glibc's locks take fewer instructions in a process that has only one.
+        // Run on a second thread, because glibc's locks take fewer instructions in a single-threaded process.
         seconds_of({[&] { engine(queuecore::Usage(1 << 30), loads.at(arguments[2]), std::stoull(arguments[3])); }});
         return 0;
     }

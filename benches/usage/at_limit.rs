@@ -1,4 +1,4 @@
-//! At the limit: producers and 4 consumers share 64 MiB.
+//! Measures a broker at its memory limit, where producers and 4 consumers share 64 MiB.
 
 use crate::engines::{Engine, Tracker};
 use crossbeam_utils::CachePadded;
@@ -19,19 +19,19 @@ pub struct AtLimit {
     pub rate: f64,
     /// Context switches per 1,000 messages.
     pub switches: f64,
-    /// Milliseconds that the longest of 1,000 waits takes, and the longest of all.
+    /// The 99.9th percentile and the maximum of the waits, in milliseconds.
     pub p999: f64,
     pub longest: f64,
-    /// The most bytes above the limit.
+    /// The maximum overshoot of the limit, in bytes.
     pub overshoot: f64,
 }
 
-/// Reserves before it sends.
+/// The producer reserves before it sends.
 pub fn reserve(tracker: &Tracker, bytes: i64) {
     tracker.0.reserve(bytes as u64, Some(Duration::from_secs(10))).expect("space");
 }
 
-/// Waits while the limit is reached, and then counts.
+/// The producer waits while the usage is at the limit, and then counts its bytes.
 pub fn wait<E: Engine>(engine: &E, bytes: i64) {
     engine.wait_for_space(Duration::from_secs(10));
     engine.increase(bytes);
@@ -114,7 +114,7 @@ pub fn at_limit<E: Engine>(producers: usize, take: fn(&E, i64)) -> AtLimit {
     }
 }
 
-/// A microsecond of a consumer's time.
+/// Simulates one microsecond of a consumer's work.
 fn work() {
     static STEPS: OnceLock<u64> = OnceLock::new();
     let spin = |steps| {

@@ -1,4 +1,4 @@
-//! The tracker and its competitor.
+//! The memory tracker and its baseline.
 
 use crossbeam_utils::CachePadded;
 use queuecore::usage::{Options, Usage};
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, Ordering::*};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-/// A counter with a limit. Clones are the same counter.
+/// A counter with a limit. Clones share the same counter.
 pub trait Engine: Clone + Send + Sync {
     fn new(limit: i64) -> Self;
     fn increase(&self, bytes: i64);
@@ -41,7 +41,7 @@ impl Engine for Tracker {
     }
 }
 
-/// One atomic number and a published percentage, as proposed for ActiveMQ in its pull request 2671.
+/// One atomic counter and a published percentage, as proposed for ActiveMQ in its pull request 2671.
 pub struct Atomic {
     limit: i64,
     bytes: CachePadded<AtomicI64>,

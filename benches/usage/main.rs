@@ -1,6 +1,6 @@
 //! `cargo bench --bench usage`: the tracker against an atomic counter, while threads block at the limit.
 //!
-//! The engines take turns in one process, and all figures are medians. Writes `target/bench/usage.json`.
+//! The engines are measured alternately in one process, and all results are medians. Writes `target/bench/usage.json`.
 #![allow(missing_docs, clippy::disallowed_types, clippy::expect_used)]
 
 mod at_limit;
@@ -67,7 +67,7 @@ fn write(rows: &[Row]) {
         _ = write!(json, "{comma}\n  {{\"name\": \"{name}\", \"value\": {value:.4}, \"unit\": \"{unit}\"}}");
     }
     let target = std::env::var("CARGO_TARGET_DIR").unwrap_or_else(|_| "target".to_owned());
-    std::fs::create_dir_all(format!("{target}/bench")).expect("a folder");
+    std::fs::create_dir_all(format!("{target}/bench")).expect("a directory");
     std::fs::write(format!("{target}/bench/usage.json"), json + "\n]}\n").expect("a file");
 }
 

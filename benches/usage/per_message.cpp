@@ -1,4 +1,5 @@
-// The operation of ActiveMQ's pull request, through libqueuecore.so and with other counters in turn.
+// Measures the per-message operation of ActiveMQ's pull request, alternating between libqueuecore.so and other
+// counters.
 #include "../../cpp-example/usage/activemq_counters.hpp"
 #include "../../cpp-example/usage/message_pattern.hpp"
 #include "spread.hpp"

@@ -21,12 +21,12 @@ use tokio::task::{JoinSet, yield_now};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
-/// Per contender and round. Every number of producers divides it.
+/// The number of messages per contender and round. It is divisible by every number of producers.
 const MESSAGES: usize = 400_000;
 /// A multiple of the number of contenders, so that each runs first equally often.
 const ROUNDS: usize = 15;
 const PRODUCERS_PER_QUEUE: usize = 2;
-/// The light producer pauses so long after each message.
+/// The light producer's pause after each message.
 const LIGHT_PAUSE: Duration = Duration::from_micros(500);
 
 #[derive(Clone, Copy)]
@@ -57,7 +57,7 @@ impl Sizes {
     }
 }
 
-/// The trackers below the broker's.
+/// Whether the queues have their own trackers below the broker's, and with which limit.
 #[derive(Clone, Copy)]
 enum Queues {
     None,
@@ -68,7 +68,7 @@ enum Queues {
 #[derive(Clone, Copy)]
 enum Release {
     AtOnce,
-    /// After other tasks have run.
+    /// The producer releases the bytes after other tasks have run.
     Later,
     ByConsumer,
 }

@@ -1,4 +1,4 @@
-// The environment variable THREADS, which all benchmarks of the counter follow.
+// Reads the environment variable THREADS, which applies to all benchmarks of the memory tracker.
 #pragma once
 
 #include <cstdio>
@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-// The numbers of a list like THREADS=1,8,32,64. Ends the program if one is wrong.
+// Parses a list such as THREADS=1,8,32,64, and exits if a number is invalid.
 inline std::vector<int> thread_counts(const char* if_unset) {
     const char* given = std::getenv("THREADS");
     std::istringstream list(std::string(given != nullptr && *given != '\0' ? given : if_unset) + ",");

@@ -1,6 +1,6 @@
-//! The environment variable `THREADS`, which all benchmarks of the counter follow.
+//! Reads the environment variable `THREADS`, which applies to all benchmarks of the memory tracker.
 
-/// The numbers of a list like `THREADS=1,8,32,64`. Ends the program if one is wrong.
+/// Parses a list such as `THREADS=1,8,32,64`, and exits if a number is invalid.
 pub fn thread_counts(if_unset: &[usize]) -> Vec<usize> {
     let list = std::env::var("THREADS").unwrap_or_default();
     if list.is_empty() {

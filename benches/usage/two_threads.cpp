@@ -1,6 +1,6 @@
-// One thread adds and another subtracts, on a queue below a broker that is half full: the rate of queuecore through its shared
-// library, as a multiple of that of one inlined atomic number per level. The argument is the limit in MiB for each
-// such pair of threads. With --placement instead, it shows how the ratio depends on where one pair runs.
+// One thread adds bytes and another subtracts them, on a queue whose broker is half full. The result is the throughput
+// of queuecore's shared library, relative to one inlined atomic counter per level. The argument is the limit in MiB per
+// pair of threads. With --placement instead, the program shows how the ratio depends on which CPUs one pair runs on.
 #include "spread.hpp"
 #include "thread_counts.hpp"
 #include <queuecore.hpp>
@@ -21,7 +21,7 @@ class Atomic {
         if (parent_ != nullptr) parent_->bytes_ += bytes;
     }
     void decrease(std::uint64_t bytes) { increase(-bytes); }
-    // Cheaper than a real reservation, which must not exceed the limit.
+    // This is cheaper than a real reservation, which must not exceed the limit.
     qc_status reserve(std::uint64_t bytes) {
         increase(bytes);
         return QC_OK;
@@ -35,10 +35,10 @@ class Atomic {
     alignas(128) std::atomic<std::uint64_t> bytes_{0};
 };
 
-// Only `plain` leaves the threads to the scheduler. It may run both on one processor, where nothing contends.
+// Only `plain` leaves the placement to the scheduler, which may run both threads on one CPU, without any contention.
 enum class Shape { plain, pinned, one_processor, reserve, is_below, percent };
 
-// Pins the calling thread to one of its processors. The index wraps around.
+// Pins the calling thread to one of its permitted CPUs. The index wraps around.
 void pin(int index) {
     cpu_set_t set;
     if (sched_getaffinity(0, sizeof set, &set) != 0) std::abort();
@@ -60,7 +60,7 @@ bool produce(Tracker& queue, Tracker& broker, std::uint64_t bytes) {
 
 constexpr int batch = 256, batches_in_flight = 3, batches = 4000;
 
-// A producer and its consumer tell each other of whole batches, so that this costs little beside the counting.
+// A producer and its consumer synchronize once per batch, so that this costs little compared with the counting.
 template <Shape shape, typename Tracker>
 void run_pair(int pair, Tracker& queue, Tracker& broker, std::uint64_t bytes) {
     alignas(128) std::atomic<int> produced{0}, consumed{0};
@@ -81,7 +81,7 @@ void run_pair(int pair, Tracker& queue, Tracker& broker, std::uint64_t bytes) {
     producer.join();
 }
 
-// Messages per second.
+// Returns the throughput in messages per second.
 template <Shape shape, typename Tracker>
 double rate(int pairs, std::uint64_t limit, std::uint64_t bytes) {
     Tracker broker(limit), queue(limit, &broker);
@@ -112,7 +112,7 @@ void row(const char* name, int pairs, std::uint64_t limit) {
     std::puts("");
 }
 
-// The nanoseconds in which a cache line moves from one thread of a pinned pair to the other.
+// Returns the time in nanoseconds to transfer a cache line between the threads of a pinned pair.
 double transfer_time() {
     constexpr int transfers = 40'000;
     alignas(128) std::atomic<int> turn{0};
@@ -130,7 +130,7 @@ double transfer_time() {
     return std::chrono::duration<double, std::nano>(Clock::now() - start).count() / transfers;
 }
 
-// A hypervisor may move virtual processors at any time. So each round is sorted by the transfer time before and after it.
+// A hypervisor may move virtual CPUs at any time, so each round is classified by the transfer time before and after it.
 void print_placements() {
     cpu_set_t permitted;
     if (sched_getaffinity(0, sizeof permitted, &permitted) != 0 || CPU_COUNT(&permitted) < 2) {

@@ -1,4 +1,4 @@
-//! Single calls on one thread, at a queue below a broker.
+//! Measures single calls on one thread, on a queue's tracker whose parent is the broker's.
 
 use criterion::Criterion;
 use queuecore::Heap;
