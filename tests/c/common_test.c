@@ -1,4 +1,4 @@
-/* Status codes, versions and the last error. */
+/* Tests status codes, versions and the last error. */
 #include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* The cursor: each promise of the header, with a store that is an array. */
+/* Tests each guarantee that the header gives for the cursor, with an array as the store. */
 #include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>
@@ -85,7 +85,7 @@ static void ack(store *from, uint64_t sequence) {
     from->messages[sequence].size_bytes = 0;
 }
 
-/* Pulls one message at a time, and expects these. */
+/* Pulls one message at a time, and expects the sequence numbers from `first` to `last`. */
 static void expect(store *from, uint64_t first, uint64_t last) {
     for (uint64_t sequence = first; sequence <= last; ++sequence) {
         qc_message out;
@@ -133,14 +133,14 @@ static void memory_then_pages(void) {
     CHECK(qc_cursor_remove(from.cursor, 80) == QC_OK);
     CHECK(qc_cursor_ack(from.cursor, 80) == QC_ERR_NOT_FOUND);
 
-    /* Bodies of messages that consumers hold are theirs. */
+    /* The broker owns the bodies of messages in flight. */
     CHECK(from.bodies[80] == 1);
     qc_cursor_destroy(from.cursor);
     CHECK(bodies(&from) == 100 && qc_usage_bytes(usage) == 0);
     qc_usage_destroy(usage);
 }
 
-static void open_writes(void) {
+static void uncommitted_writes(void) {
     static store from;
     qc_usage *usage = tracker(0, NULL);
     int ready = 0;
@@ -197,7 +197,7 @@ static void restart_and_bad_stores(void) {
     from.claims = 0;
     CHECK(bodies(&from) == 0 && qc_usage_bytes(usage) == 0);
 
-    /* Pages are small after an error, and grow again. */
+    /* The page size shrinks after a failed read, and then grows again. */
     for (int sequence = 1; sequence <= 100; sequence += (int)count) {
         CHECK(qc_cursor_pull(from.cursor, 100, out, &count, NULL) == QC_OK);
         CHECK(0 < count && count <= 20 && out[0].sequence == (uint64_t)sequence);
@@ -233,7 +233,7 @@ static void nobody_starves(void) {
     qc_usage_destroy(broker);
 }
 
-/* The cursor goes on to use a tracker that the host has destroyed. */
+/* The cursor keeps using a tracker that the broker has destroyed. */
 static void a_tracker_is_destroyed_during_a_wait(void) {
     static store from;
     qc_usage *usage = tracker(100, NULL);
@@ -280,7 +280,7 @@ static void wrong_use(void) {
 
 int main(void) {
     memory_then_pages();
-    open_writes();
+    uncommitted_writes();
     restart_and_bad_stores();
     nobody_starves();
     a_tracker_is_destroyed_during_a_wait();

@@ -1,4 +1,4 @@
-/* What happens once in the life of a tracker, on many short-lived trackers that several threads reach together. */
+/* Tests a tracker's one-time transitions, by racing several threads on many short-lived trackers. */
 #define _GNU_SOURCE
 #include "../harness/played_cpus.h"
 
@@ -18,7 +18,7 @@ static void (*action)(Subject *);
 
 static int add(int *number, int change) { return __atomic_fetch_add(number, change, __ATOMIC_SEQ_CST); }
 
-/* Each thread seems to move all the time. So there is contention on a machine with one free processor, too. */
+/* Makes each thread appear to migrate constantly, which causes contention even on a machine with one free CPU. */
 static int restless_cpu(void) {
     static __thread unsigned calls;
     return (int)(calls++ % 7);
@@ -28,7 +28,7 @@ static void *allocate(void *subject, size_t size, size_t align) {
     add(&blocks, 1);
     if (align == SHARD_ALIGNMENT) {
         add(&((Subject *)subject)->shard_blocks, 1);
-        usleep(1); /* Lets the others get to the same point. */
+        usleep(1); /* Gives other threads time to reach the same point. */
     }
     return aligned_alloc(align, size);
 }
@@ -40,7 +40,7 @@ static void release(void *subject, void *block, size_t size, size_t align) {
     free(block);
 }
 
-/* The first thread that is done with a tracker moves all on to the next one. */
+/* The first thread to finish with a tracker advances all threads to the next one. */
 static void *visit_subjects(void *unused) {
     for (int at = 0; at < TRACKERS; at = __atomic_load_n(&current, __ATOMIC_RELAXED)) {
         action(&subjects[at]);
@@ -111,7 +111,7 @@ static void destroy_child(void *subject, qc_status status) {
     add(&unanswered, -1);
 }
 
-/* Whichever thread frees the parent runs the callback. The child takes its bytes with it. */
+/* Whichever thread frees the parent runs the callback. Destroying the child subtracts its bytes from the parent. */
 static void destroy_from_callback(Subject *subject) {
     CHECK(qc_usage_increase(subject->usage, LIMIT) == QC_OK);
     if (add(&subject->is_child_taken, 1) == 0) {

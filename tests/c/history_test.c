@@ -1,4 +1,4 @@
-/* qc_history: what the header promises. */
+/* Tests the guarantees that the header gives for qc_history. */
 #include "../harness/check.h"
 #include <queuecore.h>
 #include <string.h>

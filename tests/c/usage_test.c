@@ -1,4 +1,4 @@
-/* What the header promises about qc_usage. */
+/* Tests the guarantees that the header gives for qc_usage. */
 #define _GNU_SOURCE
 #include "../harness/check.h"
 #include <pthread.h>
@@ -30,7 +30,8 @@ static void counting(void) {
     CHECK(qc_usage_increase(child, 7) == QC_OK);
     CHECK(qc_usage_increase(child, UINT64_MAX) == QC_ERR_INVALID);
     CHECK(strstr(qc_last_error(), "bytes is 18446744073709551615") != NULL);
-    /* The order of destruction does not matter, and what a child still counts goes with it. */
+    /* Trackers may be destroyed in any order, and a destroyed child's remaining bytes are subtracted from its
+     * parent. */
     qc_usage *other = create(0, parent);
     qc_usage_destroy(parent);
     CHECK(qc_usage_try_reserve(other, 894) == QC_ERR_FULL);
@@ -176,7 +177,7 @@ static void listeners(void) {
     CHECK(qc_usage_decrease(usage, 100) == QC_OK);
 }
 
-/* A tracker works on in a forked process. */
+/* A tracker keeps working in a forked process. */
 static void forked(void) {
     qc_usage *usage = create(1 << 30, NULL);
     int i, status;

@@ -1,4 +1,4 @@
-// queuecore::Cursor: exceptions of the store, moves, and on_ready from other threads.
+// Tests queuecore::Cursor with a store that throws, with moves, and with on_ready called from other threads.
 #include "../harness/check.h"
 #include <queuecore.hpp>
 
@@ -59,7 +59,7 @@ void a_moved_cursor_keeps_its_store(const queuecore::Usage &usage) {
     CHECK(one.discarded == 1);
 }
 
-// One thread frees memory and so calls on_ready, while another one destroys the cursor.
+// One thread releases memory, which calls on_ready, while another thread destroys the cursor.
 void destroying_waits_for_a_running_call() {
     for (int round = 0; round < 300; ++round) {
         queuecore::Usage usage(100);
@@ -86,7 +86,7 @@ void destroying_waits_for_a_running_call() {
     }
 }
 
-// A callback may take a lock that the thread with the cursor holds during a pull, and may destroy the cursor.
+// A callback may take a lock that the cursor's thread holds during a pull, and may destroy the cursor.
 void a_callback_may_lock_and_destroy() {
     queuecore::Usage usage(100);
     Backlog store;

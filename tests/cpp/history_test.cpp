@@ -1,4 +1,4 @@
-// queuecore::History: values of all kinds, and what happens to them.
+// Tests how queuecore::History stores, moves and destroys values of various types.
 #include "../harness/check.h"
 #include <queuecore.hpp>
 
@@ -16,7 +16,7 @@ qc_key key(int number) {
     return key;
 }
 
-// Counts its objects, and can refuse to be moved.
+// A value that counts its live instances, and whose move can fail.
 struct Counted {
     static int objects;
     static bool throws;
@@ -132,7 +132,7 @@ void scan_returns_what_a_replica_needs() {
     CHECK(replica.stats().live == primary.stats().live && replica.stats().remembered == primary.stats().remembered);
     CHECK(replica[replica.next()] == "message 1");
 
-    // A visit may erase messages that come later.
+    // A visitor may erase messages that it has not visited yet.
     int live = 0;
     const auto erase_next = [&](const qc_record& record, const std::string* value) {
         CHECK((record.entry != 0) == (value != nullptr));

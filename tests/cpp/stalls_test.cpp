@@ -32,14 +32,14 @@ void nobody_pulls_and_then_a_read_hangs() {
     CHECK(stats.first_stored == 0 && stats.last_stored == 0 && stats.pending_read == 0 && stats.failed_fetches == 1);
 }
 
-void the_host_forgets_a_commit() {
+void the_broker_forgets_a_commit() {
     Queue queue;
     for (const std::uint64_t sequence : {1, 2, 3}) queue.cursor.push({sequence, 0, 10, 0}, sequence > 1);
     const qc_cursor_stats stats = queue.pull_all();
     CHECK(stats.last_wait == QC_WAIT_COMMIT && stats.pending_read == 0 && stats.oldest_open_write == 2);
 }
 
-void a_batch_does_not_fit_below_the_mark() {
+void a_batch_does_not_fit_below_the_high_water_mark() {
     Queue queue;
     for (std::uint64_t sequence = 1; sequence <= 75; ++sequence) queue.cursor.push({sequence, 0, 10, 0});
     qc_cursor_stats stats = queue.pull_all();
@@ -86,8 +86,8 @@ void a_producer_waits() {
 
 int main() {
     nobody_pulls_and_then_a_read_hangs();
-    the_host_forgets_a_commit();
-    a_batch_does_not_fit_below_the_mark();
+    the_broker_forgets_a_commit();
+    a_batch_does_not_fit_below_the_high_water_mark();
     a_consumer_without_credit_stops_waiting_for_memory();
     a_producer_waits();
 }

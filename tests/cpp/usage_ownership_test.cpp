@@ -1,4 +1,5 @@
-// queuecore::Usage: reservations that give themselves back, moves, and host code that uses the tracker which runs it.
+// Tests queuecore::Usage with reservations that release their bytes automatically, with moves, and with callbacks that
+// use the tracker that invokes them.
 #include "../harness/check.h"
 #include <queuecore.hpp>
 

@@ -1,4 +1,4 @@
-// queuecore::Usage: return values instead of exceptions, and callbacks.
+// Tests the callbacks of queuecore::Usage, and the outcomes that it returns instead of throwing.
 #include "../harness/check.h"
 #include <queuecore.hpp>
 

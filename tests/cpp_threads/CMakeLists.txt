@@ -1,4 +1,4 @@
-# Correct hosts that are built with ThreadSanitizer, while the library is not. They must get no report.
+# Correct brokers that are built with ThreadSanitizer, while the library is not. They must cause no report.
 cmake_minimum_required(VERSION 4.4)
 project(queuecore-tsan-hosts C CXX)
 enable_testing()

@@ -25,7 +25,7 @@ fn messages_that_leaving_consumers_return_do_not_keep_the_broker_full() {
     queues.iter_mut().for_each(Queue::leave);
     assert!(broker.percent() < 98);
     queues[0].pull(1).unwrap();
-    assert_eq!((queues[0].held[0].sequence, queues[0].held[0].redeliveries), (1, 1));
+    assert_eq!((queues[0].in_flight[0].sequence, queues[0].in_flight[0].redeliveries), (1, 1));
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn consumers_that_return_most_of_their_prefetch_load_each_message_twice_at_most(
     let mut queues: Vec<_> = (0..100).map(|_| Queue::new(&broker, 500, KIB)).collect();
     for _ in 0..500 {
         for queue in &mut queues {
-            while queue.held.len() < 100 && queue.pull(100 - queue.held.len()).is_ok() {}
+            while queue.in_flight.len() < 100 && queue.pull(100 - queue.in_flight.len()).is_ok() {}
             queue.ack(1);
             queue.leave();
         }

@@ -11,7 +11,7 @@ fn the_newest_go_first_and_come_back_in_whole_pages() {
     assert_eq!((queue.pull(1_000), queue.fetches()), (Ok(100), 0));
     assert_eq!(queue.cursor.evict(u64::MAX), 0);
     queue.pull_all();
-    assert!(queue.held.iter().map(|message| message.sequence).eq(1..=1_100));
+    assert!(queue.in_flight.iter().map(|message| message.sequence).eq(1..=1_100));
     assert_eq!(queue.fetches(), 5);
 }
 
@@ -20,12 +20,13 @@ fn redelivery_counts_stay_and_acknowledged_messages_do_not_return() {
     let mut queue = Queue::new(&broker(0), 0, KIB);
     queue.push(6);
     queue.pull(5).unwrap();
-    queue.held.clear();
+    queue.in_flight.clear();
     queue.cursor.ack(2).unwrap();
     [1, 3, 5].into_iter().for_each(|sequence| queue.cursor.requeue(sequence).unwrap());
     assert_eq!((queue.cursor.evict(u64::MAX), bytes(&queue.usage)), (4 * KIB, KIB));
     queue.pull_all();
-    let pulled: Vec<_> = queue.held.iter().map(|message| (message.sequence, message.redeliveries)).collect();
+    let pulled: Vec<_> =
+        queue.in_flight.iter().map(|message| (message.sequence, message.redeliveries)).collect();
     assert_eq!(pulled, [(1, 1), (3, 1), (5, 1), (6, 0)]);
 }
 

@@ -1,4 +1,4 @@
-//! With a hard limit, no queue may overdraw. All wait in turn, and none for ever.
+//! With a hard limit, no queue may overdraw. Queues wait for their turn, and none waits indefinitely.
 
 use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, holding, take_first_half};
 use crate::common::{Random, rounds, sampled};
@@ -27,7 +27,7 @@ impl Consumer {
         if self.queue.finish_read() {
             return true;
         }
-        if self.queue.held.len() == self.batch {
+        if self.queue.in_flight.len() == self.batch {
             self.queue.ack_all();
             self.messages_left -= self.batch;
             return true;
@@ -35,14 +35,14 @@ impl Consumer {
         if self.messages_left == 0 || (self.is_waiting && !self.queue.is_ready()) {
             return false;
         }
-        self.is_waiting = self.queue.pull(self.batch - self.queue.held.len()).is_err();
+        self.is_waiting = self.queue.pull(self.batch - self.queue.in_flight.len()).is_err();
         true
     }
 }
 
 /// Plays until nothing happens any more, and returns how many queues still have messages.
 fn count_starved(broker: &Shared<Usage>, consumers: &mut [Consumer]) -> usize {
-    // Queues that only wake each other would go on for ever.
+    // Queues that only wake each other would loop indefinitely.
     for _ in 0..100_000 {
         let mut has_moved = false;
         for consumer in &mut *consumers {
@@ -233,7 +233,8 @@ fn queues_with_a_hard_limit_keep_no_room_while_they_wait_for_a_large_message() {
     queues.iter_mut().for_each(|queue| assert_eq!(queue.pull(1), Err(Wait::Parent)));
     broker.decrease(5_000).unwrap();
     while !queues.is_empty() {
-        let mut queue = queues.remove(queues.iter().position(Queue::is_ready).expect("a queue that goes on"));
+        let mut queue =
+            queues.remove(queues.iter().position(Queue::is_ready).expect("a queue that is ready"));
         assert_eq!(queue.pull(1), Ok(1));
         queue.ack_all();
     }

@@ -61,8 +61,8 @@ fn borrowed_page(limit: u64) -> u64 {
     let mut acknowledged = 0;
     while acknowledged < 100 * MESSAGES {
         for queue in &mut queues {
-            while queue.held.len() < 200 && queue.pull(200 - queue.held.len()).is_ok() {}
-            let count = queue.held.len().min(1);
+            while queue.in_flight.len() < 200 && queue.pull(200 - queue.in_flight.len()).is_ok() {}
+            let count = queue.in_flight.len().min(1);
             queue.ack(count);
             acknowledged += count as u64;
         }

@@ -34,13 +34,13 @@ impl Consumer {
         };
         self.queue.push(random.below(3));
         self.queue.finish_read();
-        while self.queue.held.len() < credit && (!self.is_waiting || self.queue.is_ready()) {
-            self.is_waiting = self.queue.pull((credit - self.queue.held.len()).min(50)).is_err();
+        while self.queue.in_flight.len() < credit && (!self.is_waiting || self.queue.is_ready()) {
+            self.is_waiting = self.queue.pull((credit - self.queue.in_flight.len()).min(50)).is_err();
         }
-        let held = self.queue.held.len();
+        let in_flight = self.queue.in_flight.len();
         let count = match self.habit {
-            Habit::Prefetches | Habit::Leaves => held.min(1 + held / 20),
-            Habit::Batch(count) if held == count => count,
+            Habit::Prefetches | Habit::Leaves => in_flight.min(1 + in_flight / 20),
+            Habit::Batch(count) if in_flight == count => count,
             Habit::Batch(_) | Habit::Stalls(_) => 0,
         };
         self.queue.ack(count);
@@ -89,7 +89,7 @@ fn play(mut random: Random) {
             if round > 100 && consumers.iter().all(is_served) {
                 break;
             }
-            assert!(round < 20_000, "seed {seed}: a queue waits for ever");
+            assert!(round < 20_000, "seed {seed}: a queue waits indefinitely");
         }
     }
 }

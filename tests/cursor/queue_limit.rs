@@ -26,7 +26,7 @@ fn later_messages_make_room_for_the_batch_before_them() {
     }
     queue.cursor.committed(1).unwrap();
     queue.pull_all();
-    assert_eq!(queue.held.len(), 45, "70 % of the queue's limit");
+    assert_eq!(queue.in_flight.len(), 45, "70 % of the queue's limit");
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn produce(queue: &mut Queue, open: u64, group: u64, consume: impl Fn(&mut Queue
 }
 
 #[test]
-fn open_writes_cause_no_reads_while_consumers_keep_up() {
+fn uncommitted_writes_cause_no_reads_while_consumers_keep_up() {
     for (used, open, group, max) in
         [(0, 800, 1, 1), (0, 1_000, 500, 5_000), (GIB - MIB, 10, 1, 50), (GIB - MIB, 10, 5, 50)]
     {
@@ -54,7 +54,7 @@ fn with_a_stalled_consumer_committed_messages_keep_to_the_mark() {
     queue.pull_all();
     produce(&mut queue, 1_000, 1_000, |queue| assert!(bytes(&queue.usage) <= 70_000));
     for sequence in 1..=20_000 {
-        assert_eq!((queue.pull(1), queue.held[0].sequence), (Ok(1), sequence));
+        assert_eq!((queue.pull(1), queue.in_flight[0].sequence), (Ok(1), sequence));
         queue.ack_all();
     }
 }
@@ -78,7 +78,7 @@ fn commits_in_reverse_order_cost_few_more_reads_than_their_excess() {
 }
 
 #[test]
-fn reserved_and_plain_open_writes_in_turn_leave_few_gaps() {
+fn reserved_and_plain_uncommitted_writes_in_turn_leave_few_gaps() {
     let mut queue = Queue::new(&broker(GIB / 4 * 3), 0, 100);
     let usage = queue.usage.clone();
     for sequence in (1..=30_000).step_by(2) {

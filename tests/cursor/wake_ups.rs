@@ -36,14 +36,18 @@ fn a_pull_calls_no_on_ready_and_loses_none() {
         let ready = || may_pull.iter().filter(|flag| flag.load(Relaxed)).count();
         let mut left = 1_000 * queues.len();
         while left > 0 {
-            assert!(ready() > 0 || queues.iter().any(|(_, held)| !held.is_empty()), "seed {seed} hangs");
+            assert!(
+                ready() > 0 || queues.iter().any(|(_, in_flight)| !in_flight.is_empty()),
+                "seed {seed} hangs"
+            );
             let at = random.below(queues.len() as u64) as usize;
-            let (cursor, held) = &mut queues[at];
+            let (cursor, in_flight) = &mut queues[at];
             if random.one_in(2) {
-                left -= held.pop_front().map(|sequence| cursor.ack(sequence).unwrap()).iter().count();
+                left -= in_flight.pop_front().map(|sequence| cursor.ack(sequence).unwrap()).iter().count();
             } else if may_pull[at].swap(false, Relaxed) {
                 let before = ready();
-                let pull = cursor.pull(random.below(20) as usize, |message| held.push_back(message.sequence));
+                let pull =
+                    cursor.pull(random.below(20) as usize, |message| in_flight.push_back(message.sequence));
                 assert_eq!(ready(), before, "seed {seed}");
                 may_pull[at].store(matches!(pull.unwrap(), Pull::Messages(_)), Relaxed);
             }
@@ -77,9 +81,9 @@ fn a_higher_limit_wakes_queues_that_can_borrow_now() {
 
 #[test]
 fn a_higher_limit_wakes_a_queue_whose_message_exceeded_the_limit_or_the_budget() {
-    for (held, size, others) in [(1, 2 * MIB, 0), (0, MIB / 2, 10 * MIB)] {
+    for (in_flight, size, others) in [(1, 2 * MIB, 0), (0, MIB / 2, 10 * MIB)] {
         let broker = tracker(MIB, None);
-        let mut queue = holding(Queue::new(&broker, 2, KIB), held).with_hard_limit();
+        let mut queue = holding(Queue::new(&broker, 2, KIB), in_flight).with_hard_limit();
         broker.increase(others).unwrap();
         queue.disk.message_bytes.set(size);
         assert_eq!(queue.pull(1), Err(Wait::Parent));

@@ -13,32 +13,32 @@ const ROUND_TRIPS: u64 = 20;
 struct Shard {
     host: Host,
     window: usize,
-    held: Vec<(QueueId, Vec<u64>)>,
-    /// The number of acknowledged messages of each queue in `held`.
+    in_flight: Vec<(QueueId, Vec<u64>)>,
+    /// The number of acknowledged messages of each queue in `in_flight`.
     acknowledged: Vec<u64>,
     signals_seen: u64,
 }
 
 impl Shard {
     fn refill(&mut self, index: usize) {
-        let (queue, held) = &mut self.held[index];
-        held.extend(self.host.hold(*queue, self.window - held.len()));
+        let (queue, in_flight) = &mut self.in_flight[index];
+        in_flight.extend(self.host.hold(*queue, self.window - in_flight.len()));
         self.host.finish_read(*queue);
     }
 
     fn serve_ready(&mut self) {
         self.signals_seen = self.host.signals();
         while let Some(ready) = self.host.group.next_ready() {
-            self.refill(self.held.iter().position(|(queue, _)| *queue == ready).unwrap());
+            self.refill(self.in_flight.iter().position(|(queue, _)| *queue == ready).unwrap());
         }
     }
 
     fn round_trip(&mut self) {
         self.host.group.tick();
-        let received: Vec<usize> = self.held.iter().map(|(_, held)| held.len()).collect();
+        let received: Vec<usize> = self.in_flight.iter().map(|(_, in_flight)| in_flight.len()).collect();
         for (index, count) in received.into_iter().enumerate() {
-            let (queue, held) = &mut self.held[index];
-            self.host.ack(*queue, held.drain(..count).as_slice());
+            let (queue, in_flight) = &mut self.in_flight[index];
+            self.host.ack(*queue, in_flight.drain(..count).as_slice());
             self.acknowledged[index] += count as u64;
             self.refill(index);
             self.serve_ready();
@@ -77,27 +77,27 @@ fn play(seed: u64, demand_percent: u64) -> Outcome {
         for _ in 0..offline_backlogs {
             host.add_backlog(KIB);
         }
-        let mut held = Vec::new();
+        let mut in_flight = Vec::new();
         for _ in 0..consumers {
             let queue =
                 host.add_backlog_with(message_bytes, QueueOptions::default().with_hard_limit(has_hard_limit));
             host.journal(queue).is_asynchronous = is_asynchronous;
-            held.push((queue, Vec::new()));
+            in_flight.push((queue, Vec::new()));
         }
         Shard {
             host,
             window: window as usize,
-            held,
+            in_flight,
             acknowledged: vec![0; consumers as usize],
             signals_seen: 0,
         }
     });
-    let (mut ideal, mut in_flight) = (0, 0);
+    let (mut ideal, mut next_round) = (0, 0);
     for round in 0..=ROUND_TRIPS {
         let limit = if round * 3 / ROUND_TRIPS == 1 { lowest_limit } else { LIMIT };
         broker.set_limit(limit).unwrap();
-        ideal += in_flight;
-        in_flight = (2 * consumers * window).min((limit - others) / message_bytes);
+        ideal += next_round;
+        next_round = (2 * consumers * window).min((limit - others) / message_bytes);
         thread::scope(|scope| shards.iter_mut().for_each(|shard| _ = scope.spawn(|| shard.round_trip())));
         // A dispatcher that has finished sleeps until its signal.
         while let Some(shard) = shards.iter_mut().find(|shard| shard.host.signals() > shard.signals_seen) {
@@ -105,9 +105,9 @@ fn play(seed: u64, demand_percent: u64) -> Outcome {
         }
     }
     let (mut counts, mut reads) = (Vec::new(), 0);
-    for Shard { mut host, held, acknowledged, .. } in shards {
+    for Shard { mut host, in_flight, acknowledged, .. } in shards {
         counts.extend(acknowledged);
-        reads += held.iter().map(|(queue, _)| host.journal(*queue).pages.len() as u64).sum::<u64>();
+        reads += in_flight.iter().map(|(queue, _)| host.journal(*queue).pages.len() as u64).sum::<u64>();
     }
     counts.sort_unstable();
     let acknowledged: u64 = counts.iter().sum();

@@ -58,8 +58,8 @@ fn a_pull_without_credit_does_nothing() {
     let queue = host.add(KIB);
     assert_eq!((host.pull(queue, 0), host.push(queue, 1)), (vec![], 0), "there are no consumers yet");
     for _ in 0..100 {
-        let held = host.pull(queue, 1);
-        host.ack(queue, &held);
+        let in_flight = host.pull(queue, 1);
+        host.ack(queue, &in_flight);
         host.pull(queue, 0);
         assert_eq!(host.push(queue, 1), 1);
     }
@@ -85,10 +85,10 @@ fn borrower_and_waiter(first: &mut Host, second: &mut Host) -> (QueueId, QueueId
     first.pull(borrower, 1);
     first.group.consumers_left(borrower).unwrap();
     first.hold(borrower, 10_000);
-    let held = second.hold(waiter, 100).len();
+    let in_flight = second.hold(waiter, 100).len();
     assert_eq!(second.group.queue_stats(waiter).unwrap().last_wait, Some(Wait::Parent));
     second.ready();
-    (borrower, waiter, held)
+    (borrower, waiter, in_flight)
 }
 
 #[test]
@@ -96,12 +96,12 @@ fn consumers_that_leave_return_their_messages_and_hand_their_room_on() {
     let broker = filled(100 * MIB, 96);
     let tenants = [(); 2].map(|()| tracker(0, Some(&broker)));
     let [mut first, mut second] = tenants.each_ref().map(Host::new);
-    let (borrower, waiter, held) = borrower_and_waiter(&mut first, &mut second);
+    let (borrower, waiter, in_flight) = borrower_and_waiter(&mut first, &mut second);
     assert_eq!((first.group.stats().waiting, second.group.stats().waiting), (1, 1));
 
     first.group.consumers_left(borrower).unwrap();
     assert_eq!((second.signals(), second.ready(), first.ready()), (1, vec![waiter], vec![]));
-    assert_eq!(second.hold(waiter, 100 - held).len(), 100 - held);
+    assert_eq!(second.hold(waiter, 100 - in_flight).len(), 100 - in_flight);
     assert_eq!((first.group.stats().waiting, second.group.stats().waiting), (0, 0));
 
     let mut again = Vec::new();

@@ -1,4 +1,4 @@
-/* Checks that end a test program with the line that failed. For C and C++. */
+/* Assertions for C and C++ that terminate the test program and report the failed line. */
 #ifndef CHECK_H
 #define CHECK_H
 

@@ -4,7 +4,7 @@
 use queuecore::Heap;
 use queuecore::history::{Entry, History, Options, Presence::*, Record, key_from_bytes};
 
-/// Hosts store these keys: the values must never change. They are those of OpenSSL's SipHash.
+/// Brokers store these keys, so the values must never change. They match OpenSSL's SipHash.
 #[test]
 fn keys_from_bytes_are_fixed() {
     let secret = std::array::from_fn(|at| at as u8);

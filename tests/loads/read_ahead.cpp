@@ -290,7 +290,7 @@ Result watermark_beside_stalled_consumer() {
 TEST_CASE("watermark_beside_stalled_consumer") { expect(watermark_beside_stalled_consumer<false>()); }
 TEST_CASE("watermark_beside_stalled_consumer_at_own_limit") { expect(watermark_beside_stalled_consumer<true>()); }
 
-// The host has turned the option off again, and the mark needs the last cached message too.
+// The broker has disabled the option again, and the watermark can only be reached by evicting the last cached message.
 TEST_CASE("watermark_just_above_stalled_window") {
     SlowBroker broker(1'024 * MiB);
     broker.world.queue_options.limit_bytes = 2'001 * KiB;
@@ -301,7 +301,7 @@ TEST_CASE("watermark_just_above_stalled_window") {
     expect(wait_of(broker, queue.usage(), Call::notify_below, 10, 3 * second));
 }
 
-// Each notice is answered at once, so read-ahead has no reason to pause.
+// Each low-watermark notification fires immediately, so read-ahead has no reason to pause.
 TEST_CASE("brief_notices_at_own_limit") {
     SlowBroker broker(1'024 * MiB);
     const auto queues = broker.add_readers(1, 32, fast_work);

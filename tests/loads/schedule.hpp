@@ -40,7 +40,7 @@ class Schedule {
     bool advance() { return !events_.empty() && advance(events_.begin()->first); }
 
   private:
-    // The library's clock follows. It goes on from where the last broker has left it.
+    // The library's clock follows this one, and continues from where the previous broker left it.
     void go_to(Nanoseconds time) {
         simulated_ms += static_cast<std::int64_t>(time / millisecond - now_ / millisecond);
         now_ = time;

@@ -43,8 +43,8 @@ inline void run_producer(std::uint64_t seed) {
                      {"work_ms", work / millisecond}});
 }
 
-// A notice is renewed a tick after each answer, beside stalled or slow consumers, and fast ones. Its mark is only 5 to 20 points
-// above the memory that nobody frees.
+// A low-watermark notification is renewed one tick after each time it fires, beside fast consumers and stalled or slow
+// ones. Its percentage is only 5 to 20 points above the memory that is never released.
 inline void run_standing_notice(std::uint64_t seed) {
     constexpr Messages messages{4'000};
     Dice dice(seed);

@@ -56,7 +56,7 @@ for machine in x86_64 aarch64; do
     done
 done
 check_installed "$scratch/queuecore-$version-linux-x86_64" "$scratch/with-archive"
-pass "archive in any folder: find_package, pkg-config, static library"
+pass "archive in any directory: find_package, pkg-config, static library"
 
 # --- aarch64, emulated: the C tests of all parts. They use C23, which Debian's cross compiler predates.
 use_zig
@@ -100,7 +100,7 @@ pass "the Debian package tells dependent packages which version they require"
 quietly chroot "$root" dpkg --purge libqueuecore-dev "libqueuecore${version%.*}"
 install_in_root 'Other Linux distributions'
 
-# --- Java: a Maven project that knows only the repository folder, and a broker with the agent
+# --- Java: a Maven project that knows only the repository directory, and a broker with the agent
 java=$scratch/java
 mkdir "$java"
 broker='<dependency><groupId>org.apache.activemq</groupId><artifactId>activemq-broker</artifactId><version>5.18.6</version></dependency>'

@@ -62,9 +62,9 @@ for prefix in merged split; do
 done
 pass "find_package follows links, and passes over a copy without headers"
 
-# check_older_host LANGUAGE SOURCE: checks that a broker in C or C++11 can use queuecore.h through the CMake package.
+# check_older_broker LANGUAGE SOURCE: checks that a broker in C or C++11 can use queuecore.h through the CMake package.
 # The program declares `throw(int)`, so that it fails to compile if the package forces C++17 on its users.
-check_older_host() {
+check_older_broker() {
     local project=$scratch/older-$1
     mkdir "$project"
     printf '%s\n' '#include <queuecore.h>' '#ifdef __cplusplus' 'void send() throw(int);' '#endif' \
@@ -75,9 +75,9 @@ check_older_host() {
     quietly cmake --build "$project/build"
     "$with_timeout" "$project/build/broker"
 }
-check_older_host C broker.c
-check_older_host CXX broker.cpp
-pass "hosts in C and C++11"
+check_older_broker C broker.c
+check_older_broker CXX broker.cpp
+pass "brokers in C and C++11"
 
 # `cargo check` runs build.rs too, and is quicker than a build.
 CARGO_BUILD_BUILD_DIR=$scratch/plain cargo check --locked --quiet --target-dir "$scratch/plain"

@@ -1,4 +1,4 @@
-// All that the host of one broker sees, in order.
+// Records everything that one broker observes, in order.
 #ifndef QUEUECORE_TESTS_TRACE_EVENTS_HPP
 #define QUEUECORE_TESTS_TRACE_EVENTS_HPP
 

@@ -107,7 +107,8 @@ class GroupBroker {
         any_dispatcher().add_queue(habits);
     }
 
-    // Demands nearly all caches at once: by a full broker, a reservation or a notice. The seeds take these in turn.
+    // Demands nearly all caches at once, through a full broker, a reservation or a low-watermark notification. The
+    // seeds cycle through these.
     void squeeze_crowd() {
         if (plan_.crowd == Crowd::debtors) return demand_whole_pool();
         if (world_.seed % 3 == 0) return set_other_usage(100);

@@ -83,7 +83,8 @@ struct GroupPlan {
         ticks_between_changes = ticks;
     }
 
-    // Some queues have a large cache for the notice. The others read in most ticks, and so show when the quotas end.
+    // Some queues have a large cache for the notification to evict. The others read in most ticks, and so show when the
+    // quotas end.
     void hoard_or_read(QueueHabits& habits, Dice& dice) const {
         const bool hoards = dice.one_in(2);
         habits.options.limit_bytes = 0;

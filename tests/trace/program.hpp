@@ -1,5 +1,6 @@
-// Runs seeded brokers with random calls, on one thread and a simulated clock. For each, it prints a digest of all that a host
-// can see: results, reads, discards, callbacks in their order, and statistics. Two libraries with the same rules print the same.
+// Runs seeded brokers with random calls, on one thread and a simulated clock. For each broker, it prints a digest of
+// everything that the broker can observe: results, reads, discards, callbacks in their order, and statistics. Two
+// libraries with the same rules print the same digests.
 #ifndef QUEUECORE_TESTS_TRACE_PROGRAM_HPP
 #define QUEUECORE_TESTS_TRACE_PROGRAM_HPP
 

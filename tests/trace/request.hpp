@@ -1,4 +1,4 @@
-// A producer's request at a tracker: for memory, or for a notice.
+// A producer's request at a tracker, either for memory or for a low-watermark notification.
 #ifndef QUEUECORE_TESTS_TRACE_REQUEST_HPP
 #define QUEUECORE_TESTS_TRACE_REQUEST_HPP
 
@@ -32,7 +32,7 @@ class Request {
 
     bool is_waiting() const { return state_ == State::waiting; }
 
-    // Cancels the request if it waits, and gives back the bytes that it has got.
+    // Cancels the request if it is waiting, and releases any bytes that it was granted.
     void finish() {
         events_.add("finish", {{"request", id_}});
         if (state_ == State::waiting) CHECK_EQUAL(qc_usage_cancel(usage_, ticket_), QC_OK);

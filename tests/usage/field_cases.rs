@@ -303,7 +303,7 @@ fn new_requests_leave_what_is_held_back_for_older_ones() {
     usage.cancel(ticket).unwrap();
 }
 
-/// The host frees what the callback uses as soon as `cancel` has returned.
+/// The broker frees the callback's data as soon as `cancel` has returned.
 #[test]
 fn a_cancel_waits_for_the_callback_that_stop_runs() {
     let usage = tracker(100, None);

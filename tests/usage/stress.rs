@@ -14,7 +14,7 @@ use std::time::Duration;
 const LIMIT: u64 = 10_000;
 const STEPS: u64 = unless_miri(2000, 50);
 
-/// A tracker, and what the host has done there.
+/// A tracker, and a record of the test's calls on it.
 struct Level {
     usage: Shared<Usage>,
     counted: AtomicU64,
@@ -135,8 +135,8 @@ struct Queue {
     cursor: Cursor<DiskStore>,
     disk: Arc<Mutex<Disk>>,
     may_pull: Arc<AtomicBool>,
-    held: Vec<u64>,
-    open_write: Option<Message>,
+    in_flight: Vec<u64>,
+    uncommitted_write: Option<Message>,
     last_sequence: u64,
     random: Random<'static>,
 }
@@ -155,8 +155,8 @@ impl Queue {
             cursor,
             disk,
             may_pull,
-            held: Vec::new(),
-            open_write: None,
+            in_flight: Vec::new(),
+            uncommitted_write: None,
             last_sequence: 0,
             random: Random::new(seed),
         }
@@ -174,11 +174,11 @@ impl Queue {
             }
             _ => self.cursor.push(message, true).unwrap(),
         };
-        self.open_write = Some(message);
+        self.uncommitted_write = Some(message);
     }
 
     fn finish_write(&mut self) {
-        let Some(message) = self.open_write.take() else { return };
+        let Some(message) = self.uncommitted_write.take() else { return };
         if self.random.one_in(10) {
             return self.cursor.aborted(message.sequence).unwrap();
         }
@@ -193,7 +193,7 @@ impl Queue {
 
     fn pull(&mut self, max: usize) {
         if self.may_pull.swap(false, SeqCst) || max == 0 {
-            match self.cursor.pull(max, |message| self.held.push(message.sequence)) {
+            match self.cursor.pull(max, |message| self.in_flight.push(message.sequence)) {
                 Ok(Pull::Nothing(_)) if max > 0 => {}
                 Ok(_) | Err(Error::Stopped | Error::Store { .. }) => self.may_pull.store(true, SeqCst),
                 Err(error) => panic!("{error}"),
@@ -202,7 +202,7 @@ impl Queue {
     }
 
     fn ack(&mut self, most: usize) {
-        for sequence in self.held.drain(..most.min(self.held.len())) {
+        for sequence in self.in_flight.drain(..most.min(self.in_flight.len())) {
             assert!(self.disk.lock().unwrap().messages.remove(&sequence).is_some(), "{sequence} came back");
             self.cursor.ack(sequence).unwrap();
         }
@@ -216,7 +216,9 @@ impl Queue {
             6 => self.finish_write(),
             7..10 => self.finish_read(),
             10..12 => self.ack(amount as usize),
-            12 => self.held.pop().into_iter().for_each(|sequence| self.cursor.requeue(sequence).unwrap()),
+            12 => {
+                self.in_flight.pop().into_iter().for_each(|sequence| self.cursor.requeue(sequence).unwrap())
+            }
             13 => _ = self.cursor.evict(amount * LIMIT / 10),
             14 => self.cursor.set_hard_limit(amount < 4),
             15 => {
@@ -228,11 +230,11 @@ impl Queue {
             }
             16 => {
                 let Some((expired, _)) = self.disk.lock().unwrap().messages.pop_first() else { return };
-                self.held.retain(|sequence| *sequence != expired);
+                self.in_flight.retain(|sequence| *sequence != expired);
                 self.cursor.remove(expired);
             }
             17 if amount == 0 => {
-                self.disk.lock().unwrap().messages.retain(|sequence, _| self.held.contains(sequence));
+                self.disk.lock().unwrap().messages.retain(|sequence, _| self.in_flight.contains(sequence));
                 self.cursor.clear();
             }
             _ => self.pull(amount as usize),
@@ -255,7 +257,7 @@ impl Queue {
     fn pause(&mut self) {
         self.finish_read();
         self.pull(0);
-        // A pull may leave unused room for the next other call to give back.
+        // A pull may leave abandoned bytes, which the next call other than a pull releases.
         self.cursor.configure(Options::default()).unwrap();
     }
 }
