@@ -1,7 +1,7 @@
 # find_package(queuecore) defines two targets:
 #   queuecore::queuecore   the shared library
 #   queuecore::static      the static library
-# and two folders with headers for BlazingMQ:
+# and two directories with headers for BlazingMQ:
 #   queuecore_BLAZINGMQ_DIR           the history header
 #   queuecore_BLAZINGMQ_BACKLOG_DIR   the backlog header
 # It works in an installed tree, and in a checkout after `make build` with -Dqueuecore_DIR=<checkout>/cmake.

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds the native library and the jars: java/queuecore/target/queuecore-VERSION.jar and the agent for ActiveMQ,
 # java/queuecore-activemq/target/queuecore-activemq-VERSION.jar. Arguments replace those for Maven: package -DskipTests
-# The jars run on this processor, with this glibc or a later one. NATIVE_DIR names a folder of libraries to pack instead.
+# The jars run on this CPU architecture, with this glibc or a later one. NATIVE_DIR names a directory of libraries to
+# pack instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # Maven would resolve a relative path against each module, and pack no library.
@@ -9,7 +10,7 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 
 native=$(realpath -m "${NATIVE_DIR:-$target/java/native}")
 if [[ -z ${NATIVE_DIR:-} ]]; then
-    # In a folder of its own, since it contains the library without the C functions.
+    # Build in a separate directory, because this build of the library lacks the C functions.
     CARGO_PROFILE_RELEASE_DEBUG=false scripts/cargo-with-progress.sh rustc --release --locked -p queuecore-jni \
         --target-dir "$target/jni" -- -C strip=symbols
     install -D "$target/jni/release/libqueuecore_jni.so" "$native/linux-$(uname -m)/libqueuecore_jni.so"

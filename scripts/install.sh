@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Copies what `make build` built to $DESTDIR$PREFIX. The result can be moved to another folder.
+# Copies what `make build` built to $DESTDIR$PREFIX. The result can be moved to another directory.
 #   PREFIX   default: /usr/local
 #   LIBDIR   relative to PREFIX; default: lib
-#   BUILT    the folder with the libraries; default: target/release
+#   BUILT    the directory with the libraries; default: target/release
 set -euo pipefail
 umask 022
 cd "$(dirname "$0")/.."

@@ -27,8 +27,8 @@ while pending:
 print("This library contains the Rust standard library (MIT or Apache-2.0) and the following crates.")
 for package in sorted((packages[id] for id in sorted(linked) if packages[id]["source"]), key=lambda package: package["name"]):
     print(f"\n{'=' * 80}\n{package['name']} {package['version']}: {package['license']}\n{'=' * 80}")
-    folder = pathlib.Path(package["manifest_path"]).parent
-    for file in sorted(file for file in folder.iterdir() if file.name.upper().startswith(("LICENSE", "COPYING"))):
+    directory = pathlib.Path(package["manifest_path"]).parent
+    for file in sorted(file for file in directory.iterdir() if file.name.upper().startswith(("LICENSE", "COPYING"))):
         # The text of the Apache licence comes with the package already.
         if "apache" not in file.name.lower():
             print(file.read_text())

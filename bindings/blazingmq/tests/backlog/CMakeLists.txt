@@ -1,6 +1,6 @@
 # The backlog header is tested without the library. ../bde and ../bmq imitate what it needs of BDE and BlazingMQ.
-set(folders "${queuecore_BLAZINGMQ_BACKLOG_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}/../bmq" "${CMAKE_CURRENT_SOURCE_DIR}/../bde")
-include_directories(${folders})
+set(directories "${queuecore_BLAZINGMQ_BACKLOG_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}/../bmq" "${CMAKE_CURRENT_SOURCE_DIR}/../bde")
+include_directories(${directories})
 add_executable(backlog_test backlog_test.cpp)
 add_test(NAME backlog_test.cpp COMMAND backlog_test)
 set_tests_properties(backlog_test.cpp PROPERTIES TIMEOUT 120)
@@ -10,7 +10,7 @@ if(QUICK)
   return()
 endif()
 add_library(backlog_compiles_without_macros OBJECT compile_errors.cpp)
-list(TRANSFORM folders PREPEND -I OUTPUT_VARIABLE include_flags)
+list(TRANSFORM directories PREPEND -I OUTPUT_VARIABLE include_flags)
 function(expect_compile_error macro message)
   add_test(NAME backlog_refuses_${macro} COMMAND "${CMAKE_CXX_COMPILER}" -std=c++17 -fsyntax-only ${include_flags}
            -D${macro} "${CMAKE_CURRENT_SOURCE_DIR}/compile_errors.cpp")
