@@ -25,7 +25,7 @@ struct Counted<T> {
     /// The lower half counts each `Shared`. The upper half counts each `Keeper`, and all `Shared` together as one more.
     references: References,
     /// Runs when the last `Shared` is dropped and a `Keeper` is left.
-    last_call: fn(&Shared<T>),
+    drop_hook: fn(&Shared<T>),
     heap: Heap,
 }
 
@@ -51,14 +51,14 @@ unsafe impl<T: Send + Sync> Sync for Shared<T> {}
 impl<T> Shared<T> {
     /// Moves a value into memory from a heap.
     pub fn new(value: T, heap: &Heap) -> Result<Shared<T>> {
-        Shared::with_last_call(value, |_| (), heap)
+        Shared::with_drop_hook(value, |_| (), heap)
     }
 
     #[inline]
-    pub(crate) fn with_last_call(value: T, last_call: fn(&Shared<T>), heap: &Heap) -> Result<Shared<T>> {
+    pub(crate) fn with_drop_hook(value: T, drop_hook: fn(&Shared<T>), heap: &Heap) -> Result<Shared<T>> {
         let block = heap.allocate(Counted::<T>::LAYOUT).map_err(|_| Error::NoMemory)?.cast();
         let counted =
-            Counted { references: References::new(KEEPER + 1), last_call, heap: heap.clone(), value };
+            Counted { references: References::new(KEEPER + 1), drop_hook, heap: heap.clone(), value };
         // SAFETY: the block is new and has at least the size and alignment of a `Counted<T>`.
         unsafe { block.write(counted) };
         Ok(Shared(block, PhantomData))
@@ -133,7 +133,7 @@ impl<T> Shared<T> {
     fn drop_before_keepers(&self) {
         let keeper = Keeper(ManuallyDrop::new(Shared(self.0, PhantomData)));
         // SAFETY: that reference keeps the block.
-        (unsafe { self.0.as_ref() }.last_call)(&keeper);
+        (unsafe { self.0.as_ref() }.drop_hook)(&keeper);
     }
 
     /// Whether two pointers refer to the same value.

@@ -19,28 +19,28 @@ thread_local! {
 
 /// The number of the processor that runs this thread. The thread may move at any moment.
 #[inline(always)]
-pub(crate) fn processor() -> usize {
+pub(crate) fn current_cpu() -> usize {
     look_up(1)
 }
 
-/// The same as `processor`, for the detection of contention. Samples are rare, so each ages a cached number by several
+/// The same as `current_cpu`, for the detection of contention. Samples are rare, so each ages a cached number by several
 /// lookups. Otherwise, threads that have moved apart would long seem to share a CPU.
-pub(crate) fn sampled_processor() -> usize {
+pub(crate) fn sampled_cpu() -> usize {
     look_up(8)
 }
 
 #[inline(always)]
 fn look_up(weight: u32) -> usize {
-    let system = rseq::processor().unwrap_or_else(|| ask_system(weight));
+    let system = rseq::current_cpu().unwrap_or_else(|| ask_system(weight));
     #[cfg(test)]
     let system = PLAYED.get().unwrap_or(system);
-    number_of(system).unwrap_or_else(|| give_number(system))
+    number_of(system).unwrap_or_else(|| assign_number(system))
 }
 
 #[cfg(not(all(not(portable), target_arch = "aarch64", not(miri))))]
 #[inline(always)]
 fn ask_system(_weight: u32) -> usize {
-    super::system::current_processor()
+    super::system::current_cpu()
 }
 
 /// On aarch64, `sched_getcpu` makes a system call unless the C library uses rseq, because the vDSO lacks `getcpu`. Each
@@ -56,20 +56,20 @@ fn ask_system(weight: u32) -> usize {
         static CACHED: std::cell::Cell<(usize, u32)> = const { std::cell::Cell::new((0, 0)) };
     }
     if rseq::is_registered() {
-        return super::system::current_processor();
+        return super::system::current_cpu();
     }
     let (number, lookups_left) = match CACHED.get() {
-        (_, 0) => (super::system::current_processor(), LOOKUPS_PER_SYSTEM_CALL),
+        (_, 0) => (super::system::current_cpu(), LOOKUPS_PER_SYSTEM_CALL),
         cached => cached,
     };
     CACHED.set((number, lookups_left.saturating_sub(weight)));
     number
 }
 
-/// The same as `processor`, if that needs no call of a function.
+/// The same as `current_cpu`, if that needs no call of a function.
 #[inline(always)]
-pub(crate) fn known_processor() -> Option<usize> {
-    if cfg!(test) { Some(processor()) } else { number_of(rseq::processor()?) }
+pub(crate) fn known_cpu() -> Option<usize> {
+    if cfg!(test) { Some(current_cpu()) } else { number_of(rseq::current_cpu()?) }
 }
 
 #[inline(always)]
@@ -79,7 +79,7 @@ fn number_of(system: usize) -> Option<usize> {
 
 #[cold]
 #[inline(never)]
-fn give_number(system: usize) -> usize {
+fn assign_number(system: usize) -> usize {
     let number = &NUMBERS[system % NUMBERS.len()];
     // Only one thread draws a number for a processor. Until it has one, others use 0.
     if number.compare_exchange(0, 1, Relaxed, Relaxed).is_ok() {
@@ -89,24 +89,24 @@ fn give_number(system: usize) -> usize {
 }
 
 /// How many processors have a number.
-pub(crate) fn processors_in_use() -> usize {
+pub(crate) fn cpus_in_use() -> usize {
     IN_USE.load(Relaxed) as usize
 }
 
 /// How many processors may get one, wherever the calling thread is pinned.
-pub(crate) fn processors_of_machine() -> usize {
+pub(crate) fn cpus_of_machine() -> usize {
     let highest_seen = NUMBERS.iter().rposition(|number| number.load(Relaxed) != 0).unwrap_or(0);
     (OF_MACHINE.load(Relaxed) as usize).max(highest_seen + 1)
 }
 
 /// Runs whenever a tracker is created. It counts the CPUs now instead of at the first contention, because glibc opens a
 /// file for that, which a sandbox may forbid after startup.
-pub(crate) fn prepare_processor() {
+pub(crate) fn prepare_cpu_numbers() {
     rseq::prepare();
     // Threads that create their first trackers at once each count, so that none returns before the number is stored.
     // Relaxed ordering is enough, because whatever passes a tracker to another thread also publishes this store.
     if OF_MACHINE.load(Relaxed) == 0 {
-        OF_MACHINE.fetch_max(super::system::processors().max(1) as u32, Relaxed);
+        OF_MACHINE.fetch_max(super::system::cpu_count().max(1) as u32, Relaxed);
     }
 }
 
@@ -128,13 +128,13 @@ mod rseq {
 
     /// On aarch64, the C library reads the field for us.
     #[cfg(target_arch = "aarch64")]
-    pub(super) fn processor() -> Option<usize> {
+    pub(super) fn current_cpu() -> Option<usize> {
         None
     }
 
     #[cfg(target_arch = "x86_64")]
     #[inline(always)]
-    pub(super) fn processor() -> Option<usize> {
+    pub(super) fn current_cpu() -> Option<usize> {
         let offset = OFFSET.load(Relaxed);
         if offset == 0 {
             return None;
@@ -169,7 +169,7 @@ mod rseq {
 
 #[cfg(not(all(not(portable), any(target_arch = "x86_64", target_arch = "aarch64"), not(miri))))]
 mod rseq {
-    pub(super) fn processor() -> Option<usize> {
+    pub(super) fn current_cpu() -> Option<usize> {
         None
     }
 

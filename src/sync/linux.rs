@@ -1,12 +1,12 @@
 //! What Linux tells about processors and time. `portable.rs` has the same for other systems.
 
 #[inline(always)]
-pub(super) fn current_processor() -> usize {
+pub(super) fn current_cpu() -> usize {
     // SAFETY: the function takes no arguments and only reads.
     unsafe { libc::sched_getcpu() as usize }
 }
 
-pub(super) fn processors() -> usize {
+pub(super) fn cpu_count() -> usize {
     // A container may show fewer processors than its threads are allowed on.
     // SAFETY: all bytes of the set may be 0, and the call writes no more than its size. `sysconf` only reads.
     let (configured, allowed) = unsafe {

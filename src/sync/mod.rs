@@ -65,7 +65,7 @@ mod real {
         }
     }
 
-    fn held<T>(guard: parking_lot::MutexGuard<'_, T>) -> MutexGuard<'_, T> {
+    fn track_guard<T>(guard: parking_lot::MutexGuard<'_, T>) -> MutexGuard<'_, T> {
         tsan::acquire(&*guard);
         if cfg!(debug_assertions) {
             LOCKS.set(LOCKS.get() + 1);
@@ -86,11 +86,11 @@ mod real {
     }
 
     pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-        held(mutex.lock())
+        track_guard(mutex.lock())
     }
 
     pub(crate) fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
-        mutex.try_lock().map(held)
+        mutex.try_lock().map(track_guard)
     }
 
     /// Sleeps until `condition` is notified or `deadline` has come; `None` is never. May return early.
@@ -111,14 +111,14 @@ mod real {
     #[cfg(test)]
     thread_local! {
         /// Lets a test play the clocks of its thread.
-        pub(crate) static PLAYED_MILLISECONDS: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
-        static PLAY_START: Instant = Instant::now();
+        pub(crate) static SIMULATED_MILLISECONDS: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
+        static SIMULATION_START: Instant = Instant::now();
     }
 
     pub(crate) fn now() -> Instant {
         #[cfg(test)]
-        if let Some(played) = PLAYED_MILLISECONDS.get() {
-            return PLAY_START.with(|start| *start + std::time::Duration::from_millis(played));
+        if let Some(simulated) = SIMULATED_MILLISECONDS.get() {
+            return SIMULATION_START.with(|start| *start + std::time::Duration::from_millis(simulated));
         }
         Instant::now()
     }
@@ -126,8 +126,8 @@ mod real {
     /// A clock that is cheap to read, and right to a few milliseconds.
     pub(crate) fn milliseconds() -> u32 {
         #[cfg(test)]
-        if let Some(played) = PLAYED_MILLISECONDS.get() {
-            return played as u32;
+        if let Some(simulated) = SIMULATED_MILLISECONDS.get() {
+            return simulated as u32;
         }
         system_milliseconds()
     }
@@ -219,7 +219,7 @@ mod real {
     }
 
     loom::thread_local! {
-        pub(crate) static PROCESSOR: Cell<usize> = Cell::new(0);
+        pub(crate) static SIMULATED_CPU: Cell<usize> = Cell::new(0);
     }
 
     std::thread_local! {
@@ -273,25 +273,25 @@ mod real {
         thread_number().get() as i64
     }
 
-    pub(crate) fn processor() -> usize {
-        PROCESSOR.with(Cell::get)
+    pub(crate) fn current_cpu() -> usize {
+        SIMULATED_CPU.with(Cell::get)
     }
 
-    pub(crate) use processor as sampled_processor;
+    pub(crate) use current_cpu as sampled_cpu;
 
-    pub(crate) fn known_processor() -> Option<usize> {
-        Some(processor())
+    pub(crate) fn known_cpu() -> Option<usize> {
+        Some(current_cpu())
     }
 
-    pub(crate) fn prepare_processor() {}
+    pub(crate) fn prepare_cpu_numbers() {}
 
     pub(crate) fn assert_locks(_expected: u32) {}
 
-    pub(crate) fn processors_in_use() -> usize {
+    pub(crate) fn cpus_in_use() -> usize {
         2
     }
 
-    pub(crate) fn processors_of_machine() -> usize {
+    pub(crate) fn cpus_of_machine() -> usize {
         2
     }
 

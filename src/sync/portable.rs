@@ -4,18 +4,18 @@ use super::{Instant, Ordering::Relaxed, Tally};
 use std::sync::LazyLock;
 
 /// Threads get the numbers of the processors in turn, and keep them.
-pub(super) fn current_processor() -> usize {
+pub(super) fn current_cpu() -> usize {
     static THREADS: Tally = Tally::new(0);
     thread_local! {
-        static NUMBER: usize = THREADS.fetch_add(1, Relaxed) % processors();
+        static NUMBER: usize = THREADS.fetch_add(1, Relaxed) % cpu_count();
     }
     NUMBER.with(|number| *number)
 }
 
-pub(super) fn processors() -> usize {
-    static PROCESSORS: LazyLock<usize> =
+pub(super) fn cpu_count() -> usize {
+    static CPU_COUNT: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
-    *PROCESSORS
+    *CPU_COUNT
 }
 
 pub(super) fn milliseconds() -> u32 {

@@ -53,7 +53,7 @@ impl Usage {
                 let already_made = locked.own_corrections.min(correction);
                 locked.own_corrections -= already_made;
                 correction -= already_made;
-                _ = level.counter.add(correction, sync::processor());
+                _ = level.counter.add(correction, sync::current_cpu());
             }
             locked.excess_releases += 1;
             _ = level.update_and_invalidate(&mut locked, None);

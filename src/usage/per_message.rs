@@ -86,8 +86,8 @@ impl Usage {
         if !suits_shard(change, unit) {
             return Next::Totals(self);
         }
-        let Some(processor) = sync::known_processor() else { return Next::WithCalls(self) };
-        match self.counter.add_sharded(change, unit, processor) {
+        let Some(cpu) = sync::known_cpu() else { return Next::WithCalls(self) };
+        match self.counter.add_sharded(change, unit, cpu) {
             Some(slow_path) => Next::Finish(self, slow_path),
             None => self.parent.as_deref().map_or(Next::Done, Next::Slots),
         }

@@ -40,13 +40,13 @@ impl Contention {
 
     /// Records the CPU of one sampled change. Returns `None` for a sample's first change. For the second change,
     /// returns whether the tracker is contended.
-    pub(super) fn sample(&mut self, processor: usize) -> Option<bool> {
-        let processor = NonZeroU8::MIN.saturating_add(processor as u8);
+    pub(super) fn sample(&mut self, cpu: usize) -> Option<bool> {
+        let cpu = NonZeroU8::MIN.saturating_add(cpu as u8);
         let Some(first) = self.first.take() else {
-            self.first = Some(processor);
+            self.first = Some(cpu);
             return None;
         };
-        if first == processor {
+        if first == cpu {
             self.samples_without_move = self.samples_without_move.saturating_add(1);
             return Some(false);
         }

@@ -28,8 +28,8 @@ pub(in crate::usage) struct Shards {
 }
 
 /// Returns the index mask for this number of CPUs. With more than 256 CPUs, several share a shard.
-fn mask_for(processors: usize) -> u8 {
-    u8::try_from(processors.next_power_of_two() - 1).unwrap_or(u8::MAX)
+fn mask_for(cpus: usize) -> u8 {
+    u8::try_from(cpus.next_power_of_two() - 1).unwrap_or(u8::MAX)
 }
 
 fn layout(last: u8) -> Layout {
@@ -52,7 +52,7 @@ impl Shards {
     /// Allocates the shards, unless another thread has done so. If the allocation fails, the counter stays in exact
     /// mode. This calls the broker's allocator, so the caller must hold no lock.
     pub(in crate::usage) fn allocate(&self) {
-        let last = mask_for(sync::processors_of_machine());
+        let last = mask_for(sync::cpus_of_machine());
         let Ok(block) = self.heap.allocate(layout(last)) else { return };
         let first = block.cast::<Shard>();
         for index in 0..=usize::from(last) {
@@ -71,7 +71,7 @@ impl Shards {
     /// counter's lock and has drained the shards, because the bounds of sharded mode depend on the number of shards in
     /// use.
     pub(in crate::usage) fn widen(&self) {
-        let mask = mask_for(sync::processors_in_use()).min(self.last.load(Acquire));
+        let mask = mask_for(sync::cpus_in_use()).min(self.last.load(Acquire));
         if mask > self.mask.load(Relaxed) {
             self.mask.store(mask, Release);
         }
@@ -84,10 +84,10 @@ impl Shards {
 
     /// Returns the shard of this CPU, or `None` if there are no shards or `widen` has yet to include the CPU.
     #[inline(always)]
-    pub(in crate::usage) fn get(&self, processor: usize) -> Option<&AtomicI64> {
+    pub(in crate::usage) fn get(&self, cpu: usize) -> Option<&AtomicI64> {
         let first = NonNull::new(self.first.load(Acquire))?;
         let mask = self.mask.load(Acquire);
-        let mut index = processor;
+        let mut index = cpu;
         if index > mask.into() {
             std::hint::cold_path();
             if mask < self.last.load(Relaxed) {
@@ -101,7 +101,7 @@ impl Shards {
     }
 
     pub(in crate::usage) fn iter(&self) -> impl Iterator<Item = &AtomicI64> {
-        (0..self.len()).filter_map(|processor| self.get(processor))
+        (0..self.len()).filter_map(|cpu| self.get(cpu))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::sync::{AtomicU64, Ordering::Relaxed};
 use crate::usage::tracker::Usage;
 use std::ops::{Add, Sub};
 
-/// How many low bits of `SharedClaims::word` hold the sum of the weights; the remaining bits count the queues. A
+/// How many low bits of `SharedClaims::packed` hold the sum of the weights; the remaining bits count the queues. A
 /// weight has 8 bits, so both parts suffice for 2^28 queues, whose bookkeeping alone would take 500 GB.
 const WEIGHTS_BITS: u32 = 36;
 
@@ -28,7 +28,7 @@ pub(crate) struct Claims {
 }
 
 impl Claims {
-    fn to_word(self) -> u64 {
+    fn pack(self) -> u64 {
         (self.queues << WEIGHTS_BITS) + self.weights
     }
 }
@@ -52,15 +52,15 @@ impl Sub for Claims {
 /// The sum of the [`Claims`] of all groups below a tracker. The groups' threads update the sum atomically.
 #[derive(Default)]
 pub(super) struct SharedClaims {
-    word: AtomicU64,
+    packed: AtomicU64,
 }
 
 impl Usage {
     /// Returns the claims of all groups below this tracker.
     pub(crate) fn quota_claims(&self) -> Claims {
         let Some(claims) = self.shared_claims() else { return Claims::default() };
-        let word = claims.word.load(Relaxed);
-        Claims { queues: word >> WEIGHTS_BITS, weights: word % (1 << WEIGHTS_BITS) }
+        let packed = claims.packed.load(Relaxed);
+        Claims { queues: packed >> WEIGHTS_BITS, weights: packed % (1 << WEIGHTS_BITS) }
     }
 
     pub(crate) fn group_count(&self) -> u64 {
@@ -77,9 +77,9 @@ impl Usage {
     /// Replaces claims that the caller has added earlier, here and at all parents.
     pub(crate) fn replace_quota_claims(&self, old: Claims, new: Claims) {
         // A negative difference wraps around, so that `fetch_add` subtracts it.
-        let difference = new.to_word().wrapping_sub(old.to_word());
+        let difference = new.pack().wrapping_sub(old.pack());
         for claims in self.levels().filter_map(Usage::shared_claims) {
-            claims.word.fetch_add(difference, Relaxed);
+            claims.packed.fetch_add(difference, Relaxed);
         }
     }
 }

@@ -383,7 +383,7 @@ impl Shared<Usage> {
     /// Counts a change at this level alone. A cursor uses this for its queue's own tracker (`cursor/accounting/account.rs`), which
     /// counts a page only when its messages arrive. The parents have already counted the page when it was reserved.
     pub(crate) fn change_here(&self, bytes: i64) {
-        self.run_wakeups(self.counter.add(bytes, sync::processor()));
+        self.run_wakeups(self.counter.add(bytes, sync::current_cpu()));
     }
 
     /// Counts bytes at this level alone if they fit below its limit. This may take bytes that are set aside for a
@@ -433,8 +433,8 @@ impl Shared<Usage> {
     pub(crate) fn reserve_up_to(&self, mut bytes: u64, percent: u32) -> u64 {
         while bytes > 0 {
             let goal = Goal::Page { bytes: bytes as i64, start: percent, end: percent };
-            let is_hopeless = self.counters().any(|counter| counter.refuses(goal.need(counter.limit())));
-            if !is_hopeless && self.reserve_exactly(goal).is_ok() {
+            let cannot_fit = self.counters().any(|counter| counter.refuses(goal.need(counter.limit())));
+            if !cannot_fit && self.reserve_exactly(goal).is_ok() {
                 break;
             }
             bytes /= 2;

@@ -7,13 +7,13 @@ const ONE_BYTE: ReservedBytes = ReservedBytes { free: 1, pool: 0, turn: 0 };
 /// The listener stands in for pulls on other threads: whenever the tick releases a byte, the listener abandons another
 /// byte.
 #[test]
-fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_coming() {
+fn a_tick_releases_the_bytes_listed_before_it_and_returns_although_more_are_abandoned() {
     let root = tracker(100, None);
     let [quiet, busy] = [(); 2].map(|()| tracker(0, Some(&root)));
     let [quiet_owner, busy_owner] = [&quiet, &busy].map(|tenant| PoolOwner::new(tenant).unwrap());
     quiet.change(50);
     busy.change(50);
-    let hopeless = root.reserve_async(100, drop).unwrap().unwrap();
+    let never_fits = root.reserve_async(100, drop).unwrap().unwrap();
     quiet_owner.abandon(ONE_BYTE);
     busy_owner.abandon(ONE_BYTE);
     let (tenant, owner) = (busy.clone(), busy_owner.clone());
@@ -31,5 +31,5 @@ fn a_tick_serves_all_that_were_listed_before_it_and_ends_although_more_keep_comi
     assert_eq!((quiet.bytes(), busy.bytes()), (49, 48));
     root.tick();
     assert_eq!(busy.bytes(), 47);
-    root.cancel(hopeless).unwrap();
+    root.cancel(never_fits).unwrap();
 }

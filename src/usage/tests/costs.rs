@@ -1,6 +1,6 @@
 //! Tests a tracker's size, and the cost of waiting requests. `random.rs` also limits the depth of their search tree.
 
-use super::played::played_tracker;
+use super::simulated::simulated_tracker;
 use super::waiting::keys::Keys;
 use super::waiting::treap::{Node, Treap};
 use super::*;
@@ -35,7 +35,7 @@ fn finding_the_request_that_fits_does_not_scan_the_others() {
 /// The test holds the tracker's lock, so the counting thread would block if it looked at the waiting requests.
 #[test]
 fn a_request_that_is_far_from_fitting_does_not_make_counting_take_the_lock() {
-    let usage = played_tracker(1000 << 20, None);
+    let usage = simulated_tracker(1000 << 20, None);
     usage.increase(500 << 20).unwrap();
     assert!(usage.reserve_async(600 << 20, |_| ()).unwrap().is_some());
     let (done, is_done) = std::sync::mpsc::channel();

@@ -1,9 +1,9 @@
 //! Simulates producers and consumers, and compares how long the producers wait at a real tracker with how long they
 //! wait in a simple model of the rules in `waiting/fairness.rs`.
 
-use super::played::{now, pass_time, played_tracker};
+use super::simulated::{now, pass_time, simulated_tracker};
 use super::*;
-use crate::sync::{AtomicU64, PLAYED_MILLISECONDS};
+use crate::sync::{AtomicU64, SIMULATED_MILLISECONDS};
 use std::sync::Arc;
 
 const KIB: u64 = 1024;
@@ -11,7 +11,7 @@ const MIB: u64 = 1024 * KIB;
 const LIMIT: u64 = 64 * MIB;
 
 fn using(used: u64) -> Shared<Usage> {
-    let usage = played_tracker(LIMIT, None);
+    let usage = simulated_tracker(LIMIT, None);
     usage.increase(used).unwrap();
     usage
 }
@@ -48,7 +48,7 @@ impl Engine for Shared<Usage> {
 struct Model {
     free: u64,
     line: Vec<(u64, Grant)>,
-    passed: u64,
+    overtaken_bytes: u64,
     is_setting_aside: bool,
     setting_aside_since: u64,
     last_change: u64,
@@ -66,12 +66,12 @@ impl Model {
                 self.setting_aside_since = now();
             }
             self.is_setting_aside |=
-                now() >= self.cooldown_until && (is_smaller_refused || self.passed >= LIMIT / 2);
+                now() >= self.cooldown_until && (is_smaller_refused || self.overtaken_bytes >= LIMIT / 2);
             if bytes > self.free || (self.is_setting_aside && at > 0) {
                 at += 1;
                 continue;
             }
-            self.passed = if at == 0 { 0 } else { self.passed + bytes };
+            self.overtaken_bytes = if at == 0 { 0 } else { self.overtaken_bytes + bytes };
             (self.free, self.last_change, self.is_setting_aside) = (self.free - bytes, now(), false);
             self.line.remove(at).1.store(now(), Relaxed);
         }
@@ -99,7 +99,7 @@ impl Engine for Model {
         let timeout = (4 * self.longest_pause).clamp(10, 10_000).max(self.backoff);
         let is_in_the_way = self.is_setting_aside && self.line.iter().any(|(bytes, _)| *bytes <= self.free);
         if is_in_the_way && now() - self.last_change >= timeout {
-            (self.is_setting_aside, self.passed, self.longest_pause) = (false, 0, 0);
+            (self.is_setting_aside, self.overtaken_bytes, self.longest_pause) = (false, 0, 0);
             self.backoff = (2 * timeout).min(700);
             self.cooldown_until = now() + 20 * (now() - self.setting_aside_since).min(10_000 + timeout);
             self.line.rotate_left(1);
@@ -154,10 +154,10 @@ fn fast() -> Flow {
 }
 
 /// Simulates 200 seconds, and returns the longest wait of each flow.
-fn play(engine: &mut impl Engine, flows: &[Flow], has_timer: bool) -> Vec<u64> {
+fn simulate(engine: &mut impl Engine, flows: &[Flow], has_timer: bool) -> Vec<u64> {
     let mut flows = flows.to_vec();
     for time in 0..200_000 {
-        PLAYED_MILLISECONDS.set(Some(time));
+        SIMULATED_MILLISECONDS.set(Some(time));
         if has_timer && time % 10 == 0 {
             engine.on_timer();
         }
@@ -173,18 +173,18 @@ fn play(engine: &mut impl Engine, flows: &[Flow], has_timer: bool) -> Vec<u64> {
     flows.iter().map(|flow| flow.longest_wait).collect()
 }
 
-fn assert_as_good_as_the_model(never_freed: u64, flows: &[Flow], has_timer: bool) {
-    let mut usage = using(never_freed);
-    let waits = play(&mut usage, flows, has_timer);
+fn assert_as_good_as_the_model(never_released: u64, flows: &[Flow], has_timer: bool) {
+    let mut usage = using(never_released);
+    let waits = simulate(&mut usage, flows, has_timer);
     usage.close();
-    let model = play(&mut Model { free: LIMIT - never_freed, ..Model::default() }, flows, true);
+    let model = simulate(&mut Model { free: LIMIT - never_released, ..Model::default() }, flows, true);
     let is_as_good = waits.iter().zip(&model).all(|(wait, model)| *wait <= model * 3 / 2 + 50);
     assert!(is_as_good, "{waits:?} against {model:?} for {flows:?}");
 }
 
 #[test]
 #[cfg_attr(sample, ignore = "large scale")]
-fn a_full_tracker_serves_large_requests() {
+fn a_full_tracker_grants_large_requests() {
     for (pause, batch) in [(1, 1), (10, 1), (50, 1), (1000, 100), (5000, 100)] {
         for (bytes, has_timer) in [(256 * KIB, true), (4 * MIB, false), (8 * MIB, true)] {
             assert_as_good_as_the_model(0, &[large(bytes), small(pause, batch)], has_timer);
@@ -195,20 +195,20 @@ fn a_full_tracker_serves_large_requests() {
 
 #[test]
 #[cfg_attr(sample, ignore = "large scale")]
-fn memory_that_is_never_freed_stops_nobody_else() {
+fn memory_that_is_never_released_does_not_block_other_producers() {
     for has_timer in [false, true] {
-        for (never_freed, bytes) in [(40 * MIB, 30 * MIB), (62 * MIB, 3 * MIB), (LIMIT - MIB / 2, MIB)] {
-            assert_as_good_as_the_model(never_freed, &[large(bytes), fast()], has_timer);
+        for (never_released, bytes) in [(40 * MIB, 30 * MIB), (62 * MIB, 3 * MIB), (LIMIT - MIB / 2, MIB)] {
+            assert_as_good_as_the_model(never_released, &[large(bytes), fast()], has_timer);
         }
         assert_as_good_as_the_model(40 * MIB, &[large(30 * MIB), small(1, 1)], has_timer);
     }
-    let hopeless = Flow { next_send: 0, ..large(30 * MIB) };
-    assert_as_good_as_the_model(40 * MIB, &[large(3 * MIB), hopeless, small(1, 1)], true);
+    let never_fits = Flow { next_send: 0, ..large(30 * MIB) };
+    assert_as_good_as_the_model(40 * MIB, &[large(3 * MIB), never_fits, small(1, 1)], true);
 }
 
 #[test]
 #[cfg_attr(sample, ignore = "large scale")]
-fn memory_that_turns_over_slowly_is_waited_for() {
+fn a_slow_consumer_does_not_starve_a_large_request() {
     for (pause, batch) in [(1, 1), (5, 1), (40, 1), (1000, 100), (3000, 800)] {
         let slow = Flow { most_held: 4096, ..small(pause, batch) };
         assert_as_good_as_the_model(0, &[large(30 * MIB), slow], true);
@@ -228,9 +228,9 @@ fn a_paced_poll_is_seldom_refused_beside_a_request_that_cannot_fit() {
 }
 
 #[test]
-fn bytes_that_come_and_go_do_not_prolong_setting_aside() {
+fn bytes_that_are_released_and_counted_again_do_not_prolong_setting_aside() {
     let mut usage = using(LIMIT);
-    let (_hopeless, small) = (usage.request(30 * MIB), usage.request(KIB));
+    let (_never_fits, small) = (usage.request(30 * MIB), usage.request(KIB));
     for _ in 0..20 {
         usage.tick();
         usage.release(MIB);

@@ -1,18 +1,18 @@
 //! Tests the paths of a request that need a simulated clock, or an interleaving that the public API cannot force.
 
-use super::played::{pass_time, played_tracker};
+use super::simulated::{pass_time, simulated_tracker};
 use super::traffic::request;
 use super::*;
 use std::thread;
 
-/// Holding the broker's lock pauses the reserving thread after it has seen free space in `group`, and before it counts
+/// Holding the broker's lock pauses the reserving thread after it has seen free space in `tenant`, and before it counts
 /// anything.
 #[test]
 fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() {
     for _ in 0..5 {
-        let broker = played_tracker(100, None);
-        let group = played_tracker(100, Some(&broker));
-        let queue = played_tracker(0, Some(&group));
+        let broker = simulated_tracker(100, None);
+        let tenant = simulated_tracker(100, Some(&broker));
+        let queue = simulated_tracker(0, Some(&tenant));
         broker.increase(100).unwrap();
         thread::scope(|scope| {
             let _locked = broker.lock();
@@ -20,25 +20,25 @@ fn a_reservation_that_loses_its_space_at_a_parent_rolls_back_the_levels_below() 
             // If the spawned thread takes longer than this sleep, the reservation fails its first check, and the test
             // still passes.
             thread::sleep(Duration::from_millis(2));
-            _ = group.counter.add(100, sync::processor());
-            _ = broker.counter.add(-100, sync::processor());
+            _ = tenant.counter.add(100, sync::current_cpu());
+            _ = broker.counter.add(-100, sync::current_cpu());
         });
-        assert_eq!((queue.bytes(), group.bytes(), broker.bytes()), (0, 100, 0));
+        assert_eq!((queue.bytes(), tenant.bytes(), broker.bytes()), (0, 100, 0));
     }
 }
 
 #[test]
-fn a_request_is_served_by_the_last_byte_that_it_needs() {
-    let usage = played_tracker(2000, None);
+fn a_request_is_granted_when_the_last_byte_that_it_needs_is_released() {
+    let usage = simulated_tracker(2000, None);
     usage.increase(2000).unwrap();
     let before_new_limit = request(&usage, 1000);
     usage.set_limit(1000).unwrap();
     let after_new_limit = request(&usage, 1000);
-    for is_served in [before_new_limit, after_new_limit] {
+    for is_granted in [before_new_limit, after_new_limit] {
         usage.set_bytes(1).unwrap();
-        assert!(!is_served());
+        assert!(!is_granted());
         usage.decrease(1).unwrap();
-        assert!(is_served());
+        assert!(is_granted());
     }
     let below = Pending::new(&usage, Goal::Below(50), Asker::Broker, || {}).unwrap();
     usage.set_bytes(500).unwrap();
@@ -49,8 +49,8 @@ fn a_request_is_served_by_the_last_byte_that_it_needs() {
 
 #[test]
 fn each_level_counts_the_waits_for_space_and_their_time() {
-    let broker = played_tracker(100, None);
-    let queue = played_tracker(100, Some(&broker));
+    let broker = simulated_tracker(100, None);
+    let queue = simulated_tracker(100, Some(&broker));
     queue.increase(100).unwrap();
     _ = (request(&queue, 10), request(&queue, 10), queue.notify_below(50, drop).unwrap());
     pass_time(7);
@@ -63,10 +63,10 @@ fn each_level_counts_the_waits_for_space_and_their_time() {
 }
 
 #[test]
-fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
+fn a_callback_may_undo_a_stop_or_a_new_limit_and_repeat_its_request() {
     let endings: [fn(&Shared<Usage>); 2] = [|usage| usage.stop(), |usage| usage.set_limit(1).unwrap()];
     for end_request in endings {
-        let usage = played_tracker(100, None);
+        let usage = simulated_tracker(100, None);
         usage.increase(100).unwrap();
         let same_usage = usage.clone();
         let callback = move |_| {
@@ -87,9 +87,9 @@ fn a_callback_may_undo_what_has_ended_its_request_and_ask_again() {
 #[test]
 fn a_page_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
     for _ in 0..5 {
-        let broker = played_tracker(100, None);
-        let tenant = played_tracker(100, Some(&broker));
-        let queue = played_tracker(0, Some(&tenant));
+        let broker = simulated_tracker(100, None);
+        let tenant = simulated_tracker(100, Some(&broker));
+        let queue = simulated_tracker(0, Some(&tenant));
         broker.increase(100).unwrap();
         thread::scope(|scope| {
             let _locked = broker.lock();
@@ -97,8 +97,8 @@ fn a_page_that_loses_its_space_below_a_threshold_rolls_back_the_levels_below() {
             let queue = &queue;
             scope.spawn(move || assert!(queue.reserve_exactly(page).is_err()));
             thread::sleep(Duration::from_millis(2));
-            _ = tenant.counter.add(90, sync::processor());
-            _ = broker.counter.add(-100, sync::processor());
+            _ = tenant.counter.add(90, sync::current_cpu());
+            _ = broker.counter.add(-100, sync::current_cpu());
         });
         assert_eq!((queue.bytes(), tenant.bytes(), broker.bytes()), (0, 90, 0));
     }

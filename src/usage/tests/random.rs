@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread;
 
 #[test]
-fn one_thread_gets_what_arithmetic_says() {
+fn one_thread_matches_a_plain_count() {
     for seed in 0..sampled(300) * rounds() {
         let mut random = Rng::with_seed(seed);
         let mut limit = random.choice([10, 99, 1000, 100_000, 1 << 20, 1 << 40]).unwrap();
@@ -188,8 +188,8 @@ fn many_threads_count_while_others_listen() {
 
 /// Small changes on many processors carry the usage across thresholds and limits, mostly in sharded mode.
 #[test]
-fn credit_changes_no_answer() {
-    let (mut steps, mut on_credit) = (0, 0);
+fn precharge_changes_no_result() {
+    let (mut steps, mut sharded_steps) = (0, 0);
     for seed in 0..sampled(40).max(4) * rounds() {
         let mut random = Rng::with_seed(seed);
         let limit = random.choice([1_000_003, 64 << 20, 1 << 40]).unwrap();
@@ -199,11 +199,11 @@ fn credit_changes_no_answer() {
             let reported = reported.clone();
             usage.listen(move |_, new| reported.store(new.into(), SeqCst)).unwrap();
         }
-        let marks = [random.i64(0..100), random.i64(0..120)];
+        let percentages = [random.i64(0..100), random.i64(0..120)];
         let (mut bytes, mut goal) = (0, 0);
         for step in 0..50_000 {
             if step % 10_000 == 0 {
-                goal = limit * random.choice([marks[0], marks[1], 100, 0, 50]).unwrap() / 100;
+                goal = limit * random.choice([percentages[0], percentages[1], 100, 0, 50]).unwrap() / 100;
             }
             PLAYED.set(Some(random.usize(0..8)));
             let most = if random.i64(0..500) == 0 { limit / 10 } else { limit / 5000 };
@@ -218,18 +218,18 @@ fn credit_changes_no_answer() {
                 assert_eq!(usage.try_reserve(amount as u64).is_ok(), bytes + amount <= limit, "seed {seed}");
                 bytes += if bytes + amount <= limit { amount } else { 0 };
             }
-            let (percent, mark) = (bytes * 100 / limit, random.choice(marks).unwrap());
-            assert_eq!(usage.is_below(mark as u32), percent < mark, "seed {seed}");
+            let (percent, queried) = (bytes * 100 / limit, random.choice(percentages).unwrap());
+            assert_eq!(usage.is_below(queried as u32), percent < queried, "seed {seed}");
             assert!(seed % 4 != 0 || reported.load(SeqCst) == percent, "seed {seed}");
             if seed % 4 == 1 || random.i64(0..3000) == 0 {
                 assert_eq!(i64::from(usage.percent()), percent, "seed {seed}");
             }
             usage.check(bytes);
             steps += 1;
-            on_credit += u64::from(usage.counter.exact().is_none());
+            sharded_steps += u64::from(usage.counter.exact().is_none());
         }
     }
-    assert!(on_credit > steps / 4, "{on_credit} of {steps}");
+    assert!(sharded_steps > steps / 4, "{sharded_steps} of {steps}");
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn the_tree_stays_shallow() {
 }
 
 #[test]
-fn serving_allocates_shards_only_after_contention() {
+fn wakeups_allocate_shards_only_after_contention() {
     let heap = Heap::system().unwrap();
     let usage = Usage::new(Options::default(), &heap).unwrap();
     let without_shards = heap.bytes();

@@ -1,6 +1,6 @@
 //! Tests each rule of `waiting/fairness.rs` at its boundary, with a simulated clock.
 
-use super::played::{pass_time, played_tracker};
+use super::simulated::{pass_time, simulated_tracker};
 use super::traffic::request;
 use super::waiting::Outcome;
 use super::*;
@@ -8,7 +8,7 @@ use super::*;
 const LIMIT: u64 = 1600;
 
 fn with_free(bytes: u64) -> Shared<Usage> {
-    let usage = played_tracker(LIMIT, None);
+    let usage = simulated_tracker(LIMIT, None);
     usage.increase(LIMIT - bytes).unwrap();
     usage
 }
@@ -23,7 +23,7 @@ fn milliseconds_until(is_done: impl Fn() -> bool) -> Option<u64> {
 }
 
 #[test]
-fn later_requests_pass_until_they_have_taken_half_of_the_limit() {
+fn later_requests_overtake_until_they_have_taken_half_of_the_limit() {
     for limit in [LIMIT, LIMIT - 200] {
         let usage = with_free(300);
         _ = request(&usage, 500);
@@ -75,7 +75,7 @@ fn after_a_stall_nothing_is_set_aside_for_a_while() {
 }
 
 #[test]
-fn a_request_that_has_stalled_goes_last_and_lets_more_pass() {
+fn a_stalled_request_moves_to_the_back_and_allows_more_overtaking() {
     let usage = with_free(100);
     let (first, second) = (request(&usage, 500), request(&usage, 400));
     assert_eq!(milliseconds_until(|| usage.try_acquire(10).is_ok()), Some(10));
@@ -86,10 +86,10 @@ fn a_request_that_has_stalled_goes_last_and_lets_more_pass() {
 }
 
 #[test]
-fn without_a_clock_memory_is_set_aside_for_a_sixteenth_of_the_limit_at_most() {
-    for (bytes, has_clock, is_set_aside) in [(100, false, true), (101, false, false), (101, true, true)] {
+fn without_ticks_bytes_are_set_aside_for_a_sixteenth_of_the_limit_at_most() {
+    for (bytes, has_ticks, is_set_aside) in [(100, false, true), (101, false, false), (101, true, true)] {
         let usage = with_free(0);
-        if has_clock {
+        if has_ticks {
             usage.tick();
         }
         let (_first, smaller) = (request(&usage, bytes), request(&usage, 10));
@@ -152,7 +152,7 @@ fn nothing_is_set_aside_for_a_cursor_that_wants_more_than_the_limit() {
 }
 
 #[test]
-fn after_a_cooldown_half_of_the_limit_may_pass_at_most() {
+fn after_a_cooldown_at_most_half_of_the_limit_may_overtake() {
     let usage = with_free(100);
     _ = (request(&usage, 500), request(&usage, 400));
     assert!(milliseconds_until(|| usage.try_acquire(10).is_ok()).is_some());

@@ -1,6 +1,6 @@
 //! Tests when a sleeping thread is woken. Most tests simulate that thread, so that they control when it runs.
 
-use super::played::{pass_time, played_tracker};
+use super::simulated::{pass_time, simulated_tracker};
 use super::waiting::Outcome;
 use super::waiting::fairness::SHORTEST_STALL;
 use super::waiting::treap::Node;
@@ -43,7 +43,7 @@ impl Drop for Sleeper {
 }
 
 fn full_tracker() -> Shared<Usage> {
-    let usage = played_tracker(LIMIT, None);
+    let usage = simulated_tracker(LIMIT, None);
     usage.increase(LIMIT).unwrap();
     usage
 }
@@ -87,7 +87,7 @@ fn threads_are_woken_one_at_a_time_but_callbacks_do_not_wait_for_that() {
 }
 
 #[test]
-fn a_request_that_ends_while_it_is_being_woken_lets_the_next_one_go_on() {
+fn a_request_that_is_cancelled_while_being_woken_does_not_block_the_next_one() {
     let usage = full_tracker();
     let ticket = usage.reserve_async(200, drop).unwrap().unwrap();
     usage.lock().waiters.get_mut().unwrap().waking = std::num::NonZero::new(ticket);
@@ -113,8 +113,8 @@ fn a_thread_does_not_wake_before_its_alarm() {
 
 #[test]
 fn an_alarm_does_not_queue_a_thread_at_a_level_that_has_not_refused_it() {
-    let broker = played_tracker(1000, None);
-    let queue = played_tracker(100, Some(&broker));
+    let broker = simulated_tracker(1000, None);
+    let queue = simulated_tracker(100, Some(&broker));
     queue.increase(100).unwrap();
     broker.increase(900).unwrap();
     thread::scope(|scope| {

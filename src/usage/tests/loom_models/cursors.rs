@@ -21,7 +21,7 @@ fn a_page_and_a_producer_do_not_take_the_same_space() {
 }
 
 #[test]
-fn two_pages_leave_the_last_memory() {
+fn two_pages_do_not_exceed_their_percentage() {
     model(2, || {
         let usage = tracker(100, None);
         usage.change(90);

@@ -132,7 +132,7 @@ fn waiting_futures<const N: usize>(sizes: [i64; N], task: &Arc<Task>) -> (Shared
 
 /// The first future is dropped before, during or after its grant. The second future must be granted in every case.
 #[test]
-fn a_future_that_leaves_makes_way_for_the_next_one() {
+fn a_dropped_future_does_not_block_the_next_one() {
     model(2, || {
         let (usage, [first, second]) = waiting_futures([2, 2], &Arc::default());
         let other = spawn(1, &usage, |usage| usage.change(-10));
@@ -220,11 +220,11 @@ fn the_timer_stops_while_no_future_fits_and_starts_again() {
 
 /// If trackers stayed in the timer's map, every queue that has ever set bytes aside would slow down each period.
 #[test]
-fn the_timer_watches_only_trackers_that_wait_for_the_clock() {
+fn the_timer_watches_only_trackers_that_need_a_stall_check() {
     model(1, || {
-        let [(held, _futures), (full, _more_futures)] =
+        let [(setting_aside, _futures), (full, _more_futures)] =
             [(); 2].map(|()| waiting_futures([8, 2], &Arc::default()));
-        held.change(-2);
+        setting_aside.change(-2);
         full.change(-2);
         full.change(2);
         full.tick();

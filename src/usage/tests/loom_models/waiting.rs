@@ -21,7 +21,7 @@ fn the_ticket_is_stored_before_the_callback_runs() {
 
 /// The older request never fits. Only the alarm of the sleeping thread can notice the stall.
 #[test]
-fn a_sleeper_goes_on_after_a_stall() {
+fn a_sleeper_is_granted_after_the_first_in_line_stalls() {
     let_time_run();
     model(1, || {
         let usage = tracker(10, None);
@@ -35,7 +35,7 @@ fn a_sleeper_goes_on_after_a_stall() {
     });
 }
 
-fn a_release_wakes() {
+fn check_that_a_release_wakes_a_sleeper() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(8);
@@ -50,18 +50,18 @@ fn a_release_wakes() {
 }
 
 #[test]
-fn a_release_wakes_a_young_sleeper() {
-    a_release_wakes();
+fn a_release_wakes_a_sleeper_in_its_first_10_ms() {
+    check_that_a_release_wakes_a_sleeper();
 }
 
 #[test]
-fn a_release_wakes_an_old_sleeper() {
+fn a_release_wakes_a_sleeper_after_its_first_10_ms() {
     let_time_run();
-    a_release_wakes();
+    check_that_a_release_wakes_a_sleeper();
 }
 
 #[test]
-fn a_release_into_a_shard_wakes() {
+fn a_release_into_a_shard_wakes_a_sleeper() {
     let_time_run();
     model(1, || {
         let usage = sharded_tracker();
@@ -78,7 +78,7 @@ fn a_release_into_a_shard_wakes() {
 
 /// Two requests wait, and the thread that ends the first one has to look after the other.
 #[test]
-fn a_release_is_enough_for_two() {
+fn one_release_grants_two_requests() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(10);
@@ -128,7 +128,7 @@ fn a_sleeper_moves_between_two_levels() {
 
 /// The child counts what its parent refuses for a moment, and that may make somebody wait at the child.
 #[test]
-fn a_refusal_by_the_parent_wakes_at_the_child() {
+fn a_refusal_by_the_parent_wakes_a_sleeper_at_the_child() {
     model(1, || {
         let parent = tracker(10, None);
         let child = tracker(10, Some(&parent));
@@ -166,8 +166,8 @@ fn removing_a_listener_waits_for_its_call_alone() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let host = Arc::new((Mutex::new(()), AtomicU64::new(0)));
-        let (locking, listening) = (host.clone(), host.clone());
+        let broker = Arc::new((Mutex::new(()), AtomicU64::new(0)));
+        let (locking, listening) = (broker.clone(), broker.clone());
         usage.reserve_async(1, move |_| drop(sync::lock(&locking.0))).unwrap();
         usage
             .listen(move |_, _| {
@@ -176,10 +176,10 @@ fn removing_a_listener_waits_for_its_call_alone() {
             .unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-5));
         // Otherwise this thread may have to run the request's callback itself.
-        let held = (host.1.load(SeqCst) > 0).then(|| sync::lock(&host.0));
+        let guard = (broker.1.load(SeqCst) > 0).then(|| sync::lock(&broker.0));
         usage.stop_listening();
-        host.1.fetch_add(8, SeqCst);
-        drop(held);
+        broker.1.fetch_add(8, SeqCst);
+        drop(guard);
         other.join().unwrap();
         usage.check(6);
     });
@@ -225,7 +225,7 @@ fn the_limit_is_lowered_below_a_request() {
 }
 
 #[test]
-fn a_notice_is_not_lost() {
+fn a_low_watermark_notification_is_not_lost() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(8);
@@ -240,7 +240,7 @@ fn a_notice_is_not_lost() {
 }
 
 #[test]
-fn a_wait_ends_when_its_parent_stops() {
+fn a_wait_fails_when_the_parent_stops() {
     model(1, || {
         let parent = tracker(10, None);
         let child = tracker(5, Some(&parent));
@@ -267,7 +267,7 @@ fn a_dropped_request_keeps_no_bytes() {
 
 /// Whatever a call on the root does with a request of the leaf, the host drops the last pointers: the bytes are gone.
 #[test]
-fn no_visitor_outlasts_a_closed_tracker() {
+fn no_pin_outlasts_a_closed_tracker() {
     let calls: [fn(&Shared<Usage>); 3] =
         [|root| root.change(-9), Shared::stop, |root| root.set_limit(2).unwrap()];
     for (call, left) in calls.into_iter().zip([0, 9, 9]) {
