@@ -26,7 +26,7 @@ const BUCKETS_PER_SLOT: u64 = 4;
 const KEPT_BUCKETS: u64 = 16_384;
 const MERGES_PER_TICK: u64 = 16_384;
 
-type SlotPool<R> = Slab<Slot<R>, 32>;
+type SlotSlab<R> = Slab<Slot<R>, 32>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
@@ -78,7 +78,7 @@ impl<R> Element for Slot<R> {
     }
 }
 
-impl<R> Slots for SlotPool<R> {
+impl<R> Slots for SlotSlab<R> {
     #[inline(always)]
     fn links(&mut self, slot: u32) -> &mut Links {
         &mut self[slot].links
@@ -98,7 +98,7 @@ impl Element for Bucket {
 }
 
 pub(super) struct Table<R> {
-    slots: SlotPool<R>,
+    slots: SlotSlab<R>,
     /// They are added and removed only at the end, so their numbers are those below `bucket_count`, which is at least 1.
     buckets: Slab<Bucket, 256>,
     bucket_count: u32,
@@ -419,7 +419,7 @@ impl<R> Table<R> {
         self.answers.push_back(&mut self.slots, Kind::State, slot);
     }
 
-    fn change_copies(&mut self, original: u32, change: impl FnOnce(&mut List, &mut SlotPool<R>)) {
+    fn change_copies(&mut self, original: u32, change: impl FnOnce(&mut List, &mut SlotSlab<R>)) {
         if let State::Writing { began, mut copies } = self[original].state {
             change(&mut copies, &mut self.slots);
             self.slots[original].state = State::Writing { began, copies };

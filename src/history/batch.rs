@@ -1,11 +1,11 @@
 //! Batches: the same as single calls in a row, but their cache misses overlap.
 
-use super::log::Row;
+use super::log::RecordData;
 use super::{Entry, History, Key, Lookup, Presence, Record};
 use crate::error::Result;
 
 /// Buckets are prefetched this many keys ahead: about as many misses as a processor core handles at once.
-const AHEAD: usize = 16;
+const PREFETCH_DISTANCE: usize = 16;
 
 impl History {
     /// Inserts messages in order, as [`insert`](Self::insert) does with `inserted_at = now`, up to the first
@@ -25,9 +25,13 @@ impl History {
             keys,
             |key| key,
             |history, key, hash| {
-                let row =
-                    Row { key: *key, value: values.next().unwrap_or(0), inserted_at: now, is_live: true };
-                history.add(row, hash, now, false).map(&mut done)
+                let data = RecordData {
+                    key: *key,
+                    value: values.next().unwrap_or(0),
+                    inserted_at: now,
+                    is_live: true,
+                };
+                history.add(data, hash, now, false).map(&mut done)
             },
         )
     }
@@ -76,8 +80,9 @@ impl History {
                 let (key, value, inserted_at, was_live) = fields(record);
                 let age = old_now.saturating_sub(inserted_at).max(0);
                 if age < history.window {
-                    let row = Row { key: *key, value, inserted_at: now.saturating_sub(age), is_live: false };
-                    let added = history.add(row, hash, now, false)?;
+                    let data =
+                        RecordData { key: *key, value, inserted_at: now.saturating_sub(age), is_live: false };
+                    let added = history.add(data, hash, now, false)?;
                     if history.max_remembered < u64::MAX {
                         history.limit_restored(
                             added.entry.filter(|_| was_live && added.before == Presence::Absent),
@@ -116,13 +121,14 @@ impl History {
         key: impl Fn(&T) -> &Key,
         mut visit: impl FnMut(&mut History, &T, u64) -> Result<()>,
     ) -> Result<()> {
-        let mut hashes = [0; AHEAD];
+        let mut hashes = [0; PREFETCH_DISTANCE];
         for (hash, item) in hashes.iter_mut().zip(items) {
             *hash = self.hash_and_prefetch(key(item));
         }
         for (number, item) in items.iter().enumerate() {
-            let later = items.get(number + AHEAD).map_or(0, |item| self.hash_and_prefetch(key(item)));
-            visit(self, item, std::mem::replace(&mut hashes[number % AHEAD], later))?;
+            let later =
+                items.get(number + PREFETCH_DISTANCE).map_or(0, |item| self.hash_and_prefetch(key(item)));
+            visit(self, item, std::mem::replace(&mut hashes[number % PREFETCH_DISTANCE], later))?;
         }
         Ok(())
     }
@@ -142,7 +148,9 @@ impl History {
         self.hash_and_prefetch(key);
         // An insertion prefetches a bucket for the cleanup while it waits for its own. Now it will not wait.
         // But a prefetch takes time to find its page, and several in a row share that time.
-        self.log.look_ahead(AHEAD as u32 / 2, |key| self.index.prefetch(self.index.home(self.hash.of(key))));
+        self.log.look_ahead(PREFETCH_DISTANCE as u32 / 2, |key| {
+            self.index.prefetch(self.index.home(self.hash.of(key)))
+        });
     }
 
     /// `prefetch` for a lookup, which does no cleanup.

@@ -8,14 +8,14 @@ use allocator_api2::vec::Vec;
 /// An insertion removes up to this many expired keys. One would keep pace.
 const PER_INSERT: usize = 4;
 /// One more step of the cleanup and the rest of an insertion move fewer entries than this.
-const MOVED_BY_REST: u32 = 224;
+const MAX_REMAINING_MOVES: u32 = 224;
 /// `clear` removes up to this many keys one by one, and keeps their memory for the next ones.
 const MAX_CLEARED_IN_PLACE: u32 = 256;
 /// Otherwise it frees up to this many bytes and blocks at once. Later calls free the rest.
 const BYTES_AT_ONCE: u64 = 1 << 20;
-const BLOCKS_AT_ONCE: usize = 1024;
+const ALLOCATIONS_AT_ONCE: usize = 1024;
 /// `gc` frees a block of the rest for this many records that it may visit.
-const VISITS_PER_BLOCK: usize = 8;
+const VISITS_PER_FREE: usize = 8;
 
 /// The result of [`History::gc`].
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -52,7 +52,7 @@ impl History {
             }
             is_shrinking = is_idle && self.index.trim(&mut self.moves);
         }
-        let has_cleared = (0..=max / VISITS_PER_BLOCK).all(|_| self.free_cleared());
+        let has_cleared = (0..=max / VISITS_PER_FREE).all(|_| self.free_cleared());
         let more =
             has_cleared || self.next_expired(now).is_some() || (is_shrinking && self.index.is_oversized());
         if is_idle && !more {
@@ -81,7 +81,8 @@ impl History {
     fn catch_up(&mut self, now: i64) {
         self.free_cleared();
         for _ in 1..PER_INSERT {
-            let Some(deadline) = self.next_expired(now).filter(|_| self.moves.allow(MOVED_BY_REST)) else {
+            let Some(deadline) = self.next_expired(now).filter(|_| self.moves.allow(MAX_REMAINING_MOVES))
+            else {
                 break;
             };
             self.remove_expired(deadline);
@@ -149,7 +150,7 @@ impl History {
     /// insertions and by [`gc`](Self::gc). Delete your saved keys too, or they return after a restart.
     pub fn clear(&mut self) {
         if self.index.len() > MAX_CLEARED_IN_PLACE {
-            return self.start_afresh();
+            return self.replace_log_and_index();
         }
         while self.log.live_len > 0 && self.next(None).is_some_and(|entry| self.forget(entry).is_ok()) {}
         for _ in 0..self.index.len() {
@@ -159,7 +160,7 @@ impl History {
     }
 
     #[cold]
-    fn start_afresh(&mut self) {
+    fn replace_log_and_index(&mut self) {
         let log = self.log.take();
         let index = std::mem::replace(&mut self.index, Index::new(&self.heap));
         // Without memory for the list, all is freed now.
@@ -167,7 +168,7 @@ impl History {
             self.cleared.push((log, index));
         }
         let goal = self.heap.bytes().saturating_sub(BYTES_AT_ONCE);
-        for _ in 0..BLOCKS_AT_ONCE {
+        for _ in 0..ALLOCATIONS_AT_ONCE {
             if !self.free_cleared() || self.heap.bytes() <= goal {
                 break;
             }

@@ -82,12 +82,12 @@ impl History {
     }
 
     fn record(&self, entry: Entry) -> Option<Record> {
-        let row = self.log.row(entry.record())?;
+        let data = self.log.data(entry.record())?;
         Some(Record {
-            key: row.key,
-            value: row.value,
-            inserted_at: row.inserted_at,
-            entry: row.is_live.then_some(entry),
+            key: data.key,
+            value: data.value,
+            inserted_at: data.inserted_at,
+            entry: data.is_live.then_some(entry),
         })
     }
 }

@@ -232,30 +232,30 @@ mod tests {
     #[test]
     fn the_lowest_free_number_is_next_with_and_without_a_segment() {
         for len in 3..32 {
-            let mut pool = Slab::<u32, 32>::new(Heap::default());
+            let mut slab = Slab::<u32, 32>::new(Heap::default());
             for number in 0..len {
-                assert_eq!(pool.add(100 + number, END), Ok(number));
+                assert_eq!(slab.add(100 + number, END), Ok(number));
             }
             for number in [0, len - 1, 1] {
-                assert_eq!(pool.remove(number), 100 + number);
+                assert_eq!(slab.remove(number), 100 + number);
             }
             for number in [0, 1, len - 1, len] {
-                assert_eq!(pool.add(100 + number, END), Ok(number));
+                assert_eq!(slab.add(100 + number, END), Ok(number));
             }
             for number in 0..=len {
-                assert_eq!(pool[number], 100 + number);
+                assert_eq!(slab[number], 100 + number);
             }
         }
     }
 
     #[test]
-    fn trim_frees_all_memory_of_an_empty_pool() {
+    fn trim_frees_all_memory_of_an_empty_slab() {
         let heap = Heap::system().unwrap();
-        let mut pool = Slab::<u32, 32>::new(heap.clone());
+        let mut slab = Slab::<u32, 32>::new(heap.clone());
         for len in 1..40 {
-            (0..len).for_each(|_| _ = pool.add(1, END).unwrap());
-            (0..len).for_each(|number| _ = pool.remove(number));
-            pool.trim();
+            (0..len).for_each(|_| _ = slab.add(1, END).unwrap());
+            (0..len).for_each(|number| _ = slab.remove(number));
+            slab.trim();
             assert_eq!(heap.bytes(), 0, "after {len} elements");
         }
     }

@@ -36,12 +36,12 @@ impl Bucket {
         Lanes(equal_bytes(self, tag) & ALL_LANES)
     }
 
-    /// Finds the lane with this tag for whose record `is_it` returns true.
+    /// Finds the lane with this tag for whose record `is_match` returns true.
     #[inline(always)]
     #[allow(clippy::manual_find, reason = "the compiler does not inline `Iterator::find` here")]
-    pub(super) fn find(&self, tag: u8, is_it: impl Fn(u32) -> bool) -> Option<usize> {
+    pub(super) fn find(&self, tag: u8, is_match: impl Fn(u32) -> bool) -> Option<usize> {
         for lane in self.matches(tag) {
-            if is_it(self.records[lane]) {
+            if is_match(self.records[lane]) {
                 return Some(lane);
             }
         }
@@ -50,17 +50,17 @@ impl Bucket {
 
     /// An empty lane.
     #[inline(always)]
-    pub(super) fn room(&self) -> Option<usize> {
+    pub(super) fn empty_lane(&self) -> Option<usize> {
         self.matches(EMPTY_TAG).next()
     }
 
     /// The lanes in use.
     #[inline(always)]
-    pub(super) fn entries(&self) -> Lanes {
+    pub(super) fn items(&self) -> Lanes {
         Lanes(!self.matches(EMPTY_TAG).0 & ALL_LANES)
     }
 
-    pub(super) fn entry(&self, lane: usize) -> (u8, u32) {
+    pub(super) fn item(&self, lane: usize) -> (u8, u32) {
         (self.tags[lane], self.records[lane])
     }
 

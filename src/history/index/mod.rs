@@ -62,15 +62,15 @@ impl Moves {
         self.now = 0;
     }
 
-    pub(super) fn add(&mut self, entries: u32) {
-        self.now += entries;
+    pub(super) fn add(&mut self, items: u32) {
+        self.now += items;
         self.max = self.max.max(self.now);
     }
 
     /// Whether this call may move so many more.
     #[inline(always)]
-    pub(super) fn allow(&self, entries: u32) -> bool {
-        self.now + entries <= Self::LIMIT
+    pub(super) fn allow(&self, items: u32) -> bool {
+        self.now + items <= Self::LIMIT
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) struct Home {
 }
 
 /// A bucket and its overflow.
-pub(super) struct Entries<'a> {
+pub(super) struct Items<'a> {
     bucket: &'a mut Bucket,
     overflow: &'a mut Overflow,
     len: &'a mut u32,
@@ -150,36 +150,36 @@ impl Index {
         prefetch(self.levels[self.level_of(home.bucket)].bucket(home.bucket));
     }
 
-    /// Returns the record for which `is_it` returns true. It is called only for records with the right tag.
-    pub(super) fn find(&self, home: Home, is_it: impl Fn(u32) -> bool) -> Option<u32> {
+    /// Returns the record for which `is_match` returns true. It is called only for records with the right tag.
+    pub(super) fn find(&self, home: Home, is_match: impl Fn(u32) -> bool) -> Option<u32> {
         let bucket = self.levels[self.level_of(home.bucket)].bucket(home.bucket);
-        if let Some(lane) = bucket.find(home.tag, &is_it) {
+        if let Some(lane) = bucket.find(home.tag, &is_match) {
             return Some(bucket.records[lane]);
         }
         if !bucket.link.may_hold(home.tag) {
             return None;
         }
-        let (number, lane) = self.overflow.find_entry(bucket.link, home.tag, &is_it)?;
+        let (number, lane) = self.overflow.find_item(bucket.link, home.tag, &is_match)?;
         Some(self.overflow.bucket(number).records[lane])
     }
 
     /// The bucket and its overflow, to change them. The index must have grown once.
     #[inline(always)]
-    pub(super) fn entries(&mut self, home: Home) -> Entries<'_> {
+    pub(super) fn items(&mut self, home: Home) -> Items<'_> {
         let level = self.level_of(home.bucket);
         let bucket = self.levels[level].bucket_mut(home.bucket);
-        Entries { bucket, overflow: &mut self.overflow, len: &mut self.len, tag: home.tag }
+        Items { bucket, overflow: &mut self.overflow, len: &mut self.len, tag: home.tag }
     }
 
     /// The key of a record has another record now.
     pub(super) fn replace(&mut self, home: Home, old: u32, new: u32) {
-        self.entries(home).find(|record| record == old).into_iter().for_each(|record| *record = new);
+        self.items(home).find(|record| record == old).into_iter().for_each(|record| *record = new);
     }
 
     /// Removes a record, and shrinks a large index if it has become too large.
     #[inline(always)]
     pub(super) fn remove(&mut self, home: Home, record: u32, moves: &mut Moves) {
-        let is_removed = self.entries(home).remove(record);
+        let is_removed = self.items(home).remove(record);
         debug_assert!(is_removed);
         if self.is_oversized() && self.first > resize::KEPT_BUCKETS {
             self.shrink(moves);
@@ -192,26 +192,26 @@ impl Index {
     }
 }
 
-impl Entries<'_> {
-    /// Returns the record for which `is_it` returns true. It is called only for records with the right tag.
+impl Items<'_> {
+    /// Returns the record for which `is_match` returns true. It is called only for records with the right tag.
     #[inline(always)]
-    pub(super) fn find(&mut self, is_it: impl Fn(u32) -> bool) -> Option<&mut u32> {
-        if let Some(lane) = self.bucket.find(self.tag, &is_it) {
+    pub(super) fn find(&mut self, is_match: impl Fn(u32) -> bool) -> Option<&mut u32> {
+        if let Some(lane) = self.bucket.find(self.tag, &is_match) {
             return Some(&mut self.bucket.records[lane]);
         }
         if !self.bucket.link.may_hold(self.tag) {
             return None;
         }
-        let (number, lane) = self.overflow.find_entry(self.bucket.link, self.tag, &is_it)?;
+        let (number, lane) = self.overflow.find_item(self.bucket.link, self.tag, &is_match)?;
         Some(&mut self.overflow.bucket_mut(number).records[lane])
     }
 
     /// Adds a record that is not there.
     #[inline(always)]
     pub(super) fn insert(&mut self, record: u32) -> Result<()> {
-        match self.bucket.room() {
+        match self.bucket.empty_lane() {
             Some(lane) => self.bucket.set(lane, (self.tag, record)),
-            None => self.overflow.insert_entry(self.bucket, (self.tag, record))?,
+            None => self.overflow.insert_item(self.bucket, (self.tag, record))?,
         }
         *self.len += 1;
         Ok(())
@@ -222,7 +222,7 @@ impl Entries<'_> {
         if let Some(lane) = self.bucket.find(self.tag, |other| other == record) {
             self.bucket.clear(lane);
         } else if let Some((number, lane)) =
-            self.overflow.find_entry(self.bucket.link, self.tag, &|other| other == record)
+            self.overflow.find_item(self.bucket.link, self.tag, &|other| other == record)
         {
             self.overflow.bucket_mut(number).clear(lane);
         } else {

@@ -41,21 +41,21 @@ impl Overflow {
 
     /// Finds an entry, if the link's filter says that the chain may hold it. Returns its bucket and lane.
     #[cold]
-    pub(super) fn find_entry(
+    pub(super) fn find_item(
         &self,
         link: Link,
         tag: u8,
-        is_it: &dyn Fn(u32) -> bool,
+        is_match: &dyn Fn(u32) -> bool,
     ) -> Option<(u32, usize)> {
-        self.chain(link).find_map(|(number, bucket)| Some((number, bucket.find(tag, is_it)?)))
+        self.chain(link).find_map(|(number, bucket)| Some((number, bucket.find(tag, is_match)?)))
     }
 
     /// Adds an entry to the chain of a full bucket.
     #[cold]
-    pub(super) fn insert_entry(&mut self, home: &mut Bucket, entry: (u8, u32)) -> Result<()> {
-        let room = self.chain(home.link).find_map(|(number, bucket)| Some((number, bucket.room()?)));
-        let (number, lane) = match room {
-            Some(room) => room,
+    pub(super) fn insert_item(&mut self, home: &mut Bucket, item: (u8, u32)) -> Result<()> {
+        let vacancy = self.chain(home.link).find_map(|(number, bucket)| Some((number, bucket.empty_lane()?)));
+        let (number, lane) = match vacancy {
+            Some(vacancy) => vacancy,
             None => {
                 let number = self.add(Bucket::EMPTY, Link::LIMIT)?;
                 self.bucket_mut(number).link = home.link;
@@ -63,8 +63,8 @@ impl Overflow {
                 (number, 0)
             }
         };
-        self.bucket_mut(number).set(lane, entry);
-        home.link.add_to_filter(entry.0);
+        self.bucket_mut(number).set(lane, item);
+        home.link.add_to_filter(item.0);
         Ok(())
     }
 
@@ -72,10 +72,10 @@ impl Overflow {
     /// the filter.
     #[cold]
     pub(super) fn tighten(&mut self, home: &mut Bucket) {
-        if let (Some(room), Some(first)) = (home.room(), home.link.number()) {
+        if let (Some(vacancy), Some(first)) = (home.empty_lane(), home.link.number()) {
             let first = self.bucket_mut(first);
-            if let Some(lane) = first.entries().next() {
-                home.set(room, first.entry(lane));
+            if let Some(lane) = first.items().next() {
+                home.set(vacancy, first.item(lane));
                 first.clear(lane);
             }
         }
@@ -84,13 +84,13 @@ impl Overflow {
         while let Some(number) = next {
             let bucket = *self.bucket(number);
             next = bucket.link.number();
-            if bucket.entries().next().is_none() {
+            if bucket.items().next().is_none() {
                 let link = before.map_or(&mut home.link, |before| &mut self.bucket_mut(before).link);
                 *link = link.with_number(next);
                 self.remove(number);
             } else {
                 before = Some(number);
-                bucket.entries().for_each(|lane| filter.add_to_filter(bucket.entry(lane).0));
+                bucket.items().for_each(|lane| filter.add_to_filter(bucket.item(lane).0));
             }
         }
         home.link = filter.with_number(home.link.number());

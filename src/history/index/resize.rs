@@ -86,7 +86,7 @@ impl Index {
         }
         let bucket = *self.levels[0].bucket(source);
         let shift = self.shift - 1;
-        let copied = self.copy_entries(&bucket, |record| path_of(keys.hash_of(record)) >> shift);
+        let copied = self.copy_items(&bucket, |record| path_of(keys.hash_of(record)) >> shift);
         moves.add(*copied.as_ref().unwrap_or(&0));
         if let Err(error) = copied {
             children.iter().for_each(|child| self.free_chain(1, *child));
@@ -119,7 +119,7 @@ impl Index {
         }
         for source in sources {
             let bucket = *self.levels[1].bucket(source);
-            let copied = self.copy_entries(&bucket, |_| target);
+            let copied = self.copy_items(&bucket, |_| target);
             moves.add(*copied.as_ref().unwrap_or(&0));
             if let Err(error) = copied {
                 self.free_chain(0, target);
@@ -138,16 +138,16 @@ impl Index {
 
     /// Copies the entries of a bucket and its chain to the buckets that `target` returns for their records.
     /// Returns how many there were.
-    fn copy_entries(&mut self, source: &Bucket, target: impl Fn(u32) -> u32) -> Result<u32> {
+    fn copy_items(&mut self, source: &Bucket, target: impl Fn(u32) -> u32) -> Result<u32> {
         let (mut source, mut copied) = (*source, 0);
         loop {
-            for lane in source.entries() {
-                let entry = source.entry(lane);
-                let number = target(entry.1);
+            for lane in source.items() {
+                let item = source.item(lane);
+                let number = target(item.1);
                 let target = self.levels[usize::from(number >= self.levels[1].first())].bucket_mut(number);
-                match target.room() {
-                    Some(lane) => target.set(lane, entry),
-                    None => self.overflow.insert_entry(target, entry)?,
+                match target.empty_lane() {
+                    Some(lane) => target.set(lane, item),
+                    None => self.overflow.insert_item(target, item)?,
                 }
                 copied += 1;
             }
@@ -178,7 +178,7 @@ impl Index {
             let next = self.levels[0].bucket(next);
             let overflow = self.overflow.chain(next.link).map(|(_, bucket)| bucket);
             for bucket in std::iter::once(next).chain(overflow) {
-                bucket.entries().for_each(|lane| keys.prefetch(bucket.records[lane]));
+                bucket.items().for_each(|lane| keys.prefetch(bucket.records[lane]));
             }
         }
     }

@@ -15,7 +15,7 @@
 //!    valid as it is, so removing a record never fails.
 
 use super::dense::Dense;
-use super::{NEVER, Row, Wanted};
+use super::{NEVER, RecordData, Wanted};
 use crate::history::Key;
 use crate::history::index::Moves;
 use crate::memory::Heap;
@@ -27,12 +27,12 @@ pub(super) enum Chunk {
     Dense(Box<Dense, Heap>),
     /// The few records that remain after compaction. They are sorted newest first, so that removing the oldest, as
     /// cleanup usually does, shifts no others.
-    Sparse(Vec<SparseRow, Heap>),
+    Sparse(Vec<SparseRecord, Heap>),
 }
 
-/// A record of a sparse chunk. The fields of `Row` are repeated instead of nested, so that `place` fits into what would
+/// A record of a sparse chunk. The fields of `RecordData` are repeated instead of nested, so that `place` fits into what would
 /// be padding and the struct still uses 40 bytes.
-pub(super) struct SparseRow {
+pub(super) struct SparseRecord {
     key: Key,
     value: u64,
     inserted_at: i64,
@@ -41,8 +41,8 @@ pub(super) struct SparseRow {
 }
 
 /// Returns the array index of the record at `place`, by binary search. Does not check that the record exists.
-fn index_of(rows: &[SparseRow], place: u32) -> usize {
-    rows.partition_point(|row| row.place > place)
+fn index_of(records: &[SparseRecord], place: u32) -> usize {
+    records.partition_point(|record| record.place > place)
 }
 
 impl Chunk {
@@ -58,19 +58,20 @@ impl Chunk {
     pub(super) fn key(&self, place: u32) -> Option<&Key> {
         match self {
             Chunk::Dense(dense) => Some(dense.key(place)),
-            Chunk::Sparse(rows) => rows.get(index_of(rows, place)).map(|row| &row.key),
+            Chunk::Sparse(records) => records.get(index_of(records, place)).map(|record| &record.key),
         }
     }
 
     /// Returns a copy of the record at `place`. The record must exist; otherwise, the call may return `None` or a wrong
     /// record, or panic.
     #[inline]
-    pub(super) fn row(&self, place: u32) -> Option<Row> {
+    pub(super) fn data(&self, place: u32) -> Option<RecordData> {
         match self {
-            Chunk::Dense(dense) => Some(dense.row(place)),
-            Chunk::Sparse(rows) => {
-                let SparseRow { key, value, inserted_at, is_live, .. } = *rows.get(index_of(rows, place))?;
-                Some(Row { key, value, inserted_at, is_live })
+            Chunk::Dense(dense) => Some(dense.data(place)),
+            Chunk::Sparse(records) => {
+                let SparseRecord { key, value, inserted_at, is_live, .. } =
+                    *records.get(index_of(records, place))?;
+                Some(RecordData { key, value, inserted_at, is_live })
             }
         }
     }
@@ -81,13 +82,14 @@ impl Chunk {
     pub(super) fn next(&self, place: u32, wanted: Wanted) -> Option<u32> {
         match self {
             Chunk::Dense(dense) => dense.next(place, wanted),
-            Chunk::Sparse(rows) => {
-                let is_wanted =
-                    |row: &&SparseRow| wanted == Wanted::Any || row.is_live == (wanted == Wanted::Live);
-                rows[..rows.partition_point(|row| row.place >= place)]
+            Chunk::Sparse(records) => {
+                let is_wanted = |record: &&SparseRecord| {
+                    wanted == Wanted::Any || record.is_live == (wanted == Wanted::Live)
+                };
+                records[..records.partition_point(|record| record.place >= place)]
                     .iter()
                     .rfind(is_wanted)
-                    .map(|row| row.place)
+                    .map(|record| record.place)
             }
         }
     }
@@ -97,7 +99,9 @@ impl Chunk {
     pub(super) fn oldest(&self) -> i64 {
         match self {
             Chunk::Dense(dense) => dense.time(dense.first_remembered),
-            Chunk::Sparse(rows) => rows.iter().rfind(|row| !row.is_live).map_or(NEVER, |row| row.inserted_at),
+            Chunk::Sparse(records) => {
+                records.iter().rfind(|record| !record.is_live).map_or(NEVER, |record| record.inserted_at)
+            }
         }
     }
 
@@ -105,7 +109,7 @@ impl Chunk {
     pub(super) fn occupancy(&self) -> (bool, bool) {
         match self {
             Chunk::Dense(dense) => (dense.len > 0, dense.live_len > 0),
-            Chunk::Sparse(rows) => (!rows.is_empty(), rows.iter().any(|row| row.is_live)),
+            Chunk::Sparse(records) => (!records.is_empty(), records.iter().any(|record| record.is_live)),
         }
     }
 
@@ -113,9 +117,9 @@ impl Chunk {
     pub(super) fn erase(&mut self, place: u32) {
         match self {
             Chunk::Dense(dense) => dense.erase(place),
-            Chunk::Sparse(rows) => {
-                let at = index_of(rows, place);
-                rows[at].is_live = false;
+            Chunk::Sparse(records) => {
+                let at = index_of(records, place);
+                records[at].is_live = false;
             }
         }
     }
@@ -126,11 +130,11 @@ impl Chunk {
         match self {
             Chunk::Dense(dense) if dense.is_live(place) => dense.remove_live(place),
             Chunk::Dense(dense) => dense.remove_remembered(place),
-            Chunk::Sparse(rows) => {
-                let at = index_of(rows, place);
-                rows.remove(at);
-                moves.add((rows.len() - at) as u32);
-                if rows.len() <= rows.capacity() / 2 {
+            Chunk::Sparse(records) => {
+                let at = index_of(records, place);
+                records.remove(at);
+                moves.add((records.len() - at) as u32);
+                if records.len() <= records.capacity() / 2 {
                     self.compact(moves);
                 }
             }
@@ -143,18 +147,18 @@ impl Chunk {
     pub(super) fn compact(&mut self, moves: &mut Moves) -> Option<Chunk> {
         let (len, heap) = match self {
             Chunk::Dense(dense) => (dense.len as usize, Box::allocator(dense)),
-            Chunk::Sparse(rows) => (rows.len(), rows.allocator()),
+            Chunk::Sparse(records) => (records.len(), records.allocator()),
         };
-        let mut rows = Vec::new_in(heap.clone());
-        rows.try_reserve_exact(len).ok()?;
+        let mut records = Vec::new_in(heap.clone());
+        records.try_reserve_exact(len).ok()?;
         for place in
             std::iter::successors(self.next(0, Wanted::Any), |place| self.next(place + 1, Wanted::Any))
         {
-            let Row { key, value, inserted_at, is_live } = self.row(place)?;
-            rows.push(SparseRow { key, value, inserted_at, place, is_live });
+            let RecordData { key, value, inserted_at, is_live } = self.data(place)?;
+            records.push(SparseRecord { key, value, inserted_at, place, is_live });
         }
-        rows.reverse();
+        records.reverse();
         moves.add(len as u32);
-        Some(std::mem::replace(self, Chunk::Sparse(rows)))
+        Some(std::mem::replace(self, Chunk::Sparse(records)))
     }
 }

@@ -25,7 +25,7 @@
 //! 2. A place has at most one of its two state bits set. `len`, `live_len` and `first_remembered` match the bitmaps.
 //! 3. Times are rounded up to a whole tick, so rounding never ends a window early.
 
-use super::{LATEST, MAX_ROWS, NEVER, NONE, Row, Wanted};
+use super::{LATEST, MAX_CAPACITY, NEVER, NONE, RecordData, Wanted};
 use crate::error::{Error, Result};
 use crate::history::Key;
 use crate::history::index::prefetch;
@@ -47,7 +47,7 @@ pub(super) type Values = Vec<u64, Heap>;
 /// The 20 bytes that a dense chunk stores for every record, live or remembered. This is not the public
 /// `history::Record`, which `scan` returns.
 #[derive(Clone, Copy)]
-struct Record {
+struct DenseRecord {
     key: Key,
     /// The insertion time, in units of 2^`tick_log2` ns since the chunk's `base`, rounded up.
     time: u32,
@@ -81,18 +81,18 @@ pub(super) struct Dense {
     /// The place at which `visit_live` resumes, so that `gc` counts each live record at most once.
     gc_visited_until: u32,
     /// One element per place used so far. Removing a record clears its state bit and leaves its element here.
-    records: Vec<Record, Heap>,
+    records: Vec<DenseRecord, Heap>,
     /// One value per element of `records`, or empty once `take_values` has released the array.
     values: Values,
-    states: [StateBits; MAX_ROWS as usize / 64],
+    states: [StateBits; MAX_CAPACITY as usize / 64],
 }
 
 impl Dense {
-    /// Allocates an empty chunk with capacity for `rows` records, at most `MAX_ROWS`. Call [`Dense::reset`] before the
+    /// Allocates an empty chunk with capacity for `capacity` records, at most `MAX_CAPACITY`. Call [`Dense::reset`] before the
     /// first push, to supply the value array and the time base. Fails with [`Error::NoMemory`].
-    pub(super) fn new(rows: u32, heap: &Heap) -> Result<Box<Dense, Heap>> {
+    pub(super) fn new(capacity: u32, heap: &Heap) -> Result<Box<Dense, Heap>> {
         let mut records = Vec::new_in(heap.clone());
-        records.try_reserve_exact(rows as usize).map_err(|_| Error::NoMemory)?;
+        records.try_reserve_exact(capacity as usize).map_err(|_| Error::NoMemory)?;
         let chunk = Dense {
             len: 0,
             live_len: 0,
@@ -157,16 +157,17 @@ impl Dense {
     /// # Panics
     /// If the chunk is full or has no value array.
     #[inline(always)]
-    pub(super) fn push(&mut self, row: &Row) -> u32 {
+    pub(super) fn push(&mut self, data: &RecordData) -> u32 {
         let place = self.records.len();
         // This assertion lets the compiler omit the reallocation code of the two `Vec::push` calls below.
         assert!(!self.is_full() && self.values.len() != self.values.capacity());
         // Round the insertion time up to a whole tick, so that the record's window never ends early.
-        let ns = (row.inserted_at.max(self.base) - self.base) as u64 + ((1 << self.tick_log2) - 1);
-        self.records.push(Record { key: row.key, time: (ns >> self.tick_log2).min(u32::MAX.into()) as u32 });
-        self.values.push(row.value);
+        let ns = (data.inserted_at.max(self.base) - self.base) as u64 + ((1 << self.tick_log2) - 1);
+        self.records
+            .push(DenseRecord { key: data.key, time: (ns >> self.tick_log2).min(u32::MAX.into()) as u32 });
+        self.values.push(data.value);
         self.len += 1;
-        if row.is_live {
+        if data.is_live {
             self.states[place / 64].live |= 1 << (place % 64);
             self.live_len += 1;
         } else {
@@ -188,7 +189,7 @@ impl Dense {
     /// Does nothing if an earlier call has already reached that place, or if the chunk has no remembered record.
     #[inline(always)]
     pub(super) fn look_ahead(&mut self, count: u32, visit: impl Fn(&Key)) {
-        let from = self.first_remembered.min(MAX_ROWS) as usize + PREFETCH_DISTANCE;
+        let from = self.first_remembered.min(MAX_CAPACITY) as usize + PREFETCH_DISTANCE;
         if from < self.prefetched_until as usize {
             return;
         }
@@ -218,7 +219,7 @@ impl Dense {
         self.base + (i64::from(record.time) << self.tick_log2)
     }
 
-    /// Returns whether `place` holds a live record. Accepts any place below `MAX_ROWS`, even an unused one.
+    /// Returns whether `place` holds a live record. Accepts any place below `MAX_CAPACITY`, even an unused one.
     #[inline(always)]
     pub(super) fn is_live(&self, place: u32) -> bool {
         self.states[place as usize / 64].live >> (place % 64) & 1 != 0
@@ -227,9 +228,14 @@ impl Dense {
     /// Returns a copy of the record at `place`, which must hold one. The value is 0 if the chunk's value array has been
     /// released.
     #[inline]
-    pub(super) fn row(&self, place: u32) -> Row {
+    pub(super) fn data(&self, place: u32) -> RecordData {
         let value = self.values.get(place as usize).copied().unwrap_or(0);
-        Row { key: *self.key(place), value, inserted_at: self.time(place), is_live: self.is_live(place) }
+        RecordData {
+            key: *self.key(place),
+            value,
+            inserted_at: self.time(place),
+            is_live: self.is_live(place),
+        }
     }
 
     /// Returns the first place at or after `place` that holds a record in the `wanted` state, or `None`. The search

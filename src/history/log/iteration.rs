@@ -13,7 +13,7 @@
 //! 1. Insertion order is the order of (generation, place), and neither value changes during a record's life.
 //! 2. The log keeps no state for an iteration, so the broker can run any number of them, or abandon one.
 
-use super::{Log, MAX_ROWS, Wanted, join, split};
+use super::{Log, MAX_CAPACITY, Wanted, join, split};
 use crate::history::Entry;
 
 impl Log {
@@ -45,7 +45,7 @@ impl Log {
     pub(in super::super) fn end_marker(&self) -> Entry {
         // Without a tail, the next record starts a new generation, so the marker can use the current generation's last
         // possible place. A tail receives its first record as soon as it is opened, so `end - 1` cannot underflow.
-        let end = self.dense(self.tail).map_or(MAX_ROWS, |tail| tail.next_place());
+        let end = self.dense(self.tail).map_or(MAX_CAPACITY, |tail| tail.next_place());
         Entry::new(self.generation, join(0, end - 1))
     }
 

@@ -97,7 +97,7 @@
 //!   further cleanup after 32 moves, and resizing after 192. Its first removal and any compaction always run.
 //! - **Allocation and freeing.** A dense chunk has arrays of at most 20 KiB and 8 KiB, and an index segment has at most
 //!   2 MiB (`../index/level.rs`). Neither is initialized in advance. Tree nodes and overflow buckets come in segments
-//!   of about 2 KiB and 16 KiB, which are initialized when allocated (`../pool.rs`). Steady traffic reuses its chunks,
+//!   of about 2 KiB and 16 KiB, which are initialized when allocated (`../slab.rs`). Steady traffic reuses its chunks,
 //!   and a change of chunk size frees at most 32 spare chunks and 32 value arrays at once (`spares.rs`).
 //!
 //! ## Exceptions
@@ -105,7 +105,7 @@
 //! below. Their constants are small, because they touch only a few words per segment or memory mapping, and no records.
 //! The last two items have no bound that the library can enforce.
 //!
-//! - **A pool's segment table doubles** (`Slab::add` in `../pool.rs`). The table is a `Vec`, so the insert that
+//! - **A pool's segment table doubles** (`Slab::add` in `../slab.rs`). The table is a `Vec`, so the insert that
 //!   outgrows it copies all of it. The tree's table has 16 bytes per 32 chunks, or about 50 KB for 100 million IDs in
 //!   full chunks. Sparse chunks need more per ID, but the limit of 2^22 chunks caps the copy at 1 MiB. The table for
 //!   the overflow buckets has 16 bytes per 256 of them, or about 30 KB for 100 million IDs.
@@ -151,11 +151,11 @@ use tree::{Node, Tree};
 /// The number of low bits in a record number that hold the record's place (its offset within the chunk).
 const PLACE_BITS: u32 = 10;
 /// The capacity of the largest chunk, in records. A small log uses smaller chunks to save memory.
-const MAX_ROWS: u32 = 1 << PLACE_BITS;
+const MAX_CAPACITY: u32 = 1 << PLACE_BITS;
 /// The capacity of the smallest chunk, in records. Every dense chunk's capacity is a multiple of this.
-const MIN_ROWS: u32 = 64;
+const MIN_CAPACITY: u32 = 64;
 /// When the tail is full, the next chunk's capacity is the log's record count divided by this number, within
-/// `MIN_ROWS..=MAX_ROWS`. The unused part of the tail thus stays small relative to the log.
+/// `MIN_CAPACITY..=MAX_CAPACITY`. The unused part of the tail thus stays small relative to the log.
 const CHUNKS_PER_LOG: u32 = 64;
 /// The sentinel for a missing chunk number or place.
 const NONE: u32 = u32::MAX;
@@ -196,7 +196,7 @@ pub(super) struct Log {
 
 /// A copy of one record, as passed into and out of the log, independent of how its chunk stores it.
 #[derive(Clone, Copy)]
-pub(super) struct Row {
+pub(super) struct RecordData {
     pub(super) key: Key,
     pub(super) value: u64,
     pub(super) inserted_at: i64,
@@ -214,7 +214,7 @@ enum Wanted {
 /// Splits a record number into its chunk number and its place within that chunk.
 #[inline(always)]
 fn split(record: u32) -> (u32, u32) {
-    (record >> PLACE_BITS, record % MAX_ROWS)
+    (record >> PLACE_BITS, record % MAX_CAPACITY)
 }
 
 /// Builds a record number from a chunk number and a place within that chunk.
@@ -307,21 +307,27 @@ impl Log {
 
     /// Appends a live or remembered record and returns its entry. The caller must add the record to the index.
     ///
-    /// `row.inserted_at` must not be later than `now`. `log_len` is the number of records in the log, which determines
+    /// `data.inserted_at` must not be later than `now`. `log_len` is the number of records in the log, which determines
     /// the capacity of a new chunk. Records copied by a compaction are counted in `moves`.
     ///
     /// # Errors
     /// [`Error::NoMemory`] if a new chunk cannot be allocated, or [`Error::Full`] if it would exceed the limit of 2^22
     /// chunks. The log then holds the same records as before.
     #[inline(always)]
-    pub(super) fn push(&mut self, row: &Row, now: i64, log_len: u32, moves: &mut Moves) -> Result<Entry> {
+    pub(super) fn push(
+        &mut self,
+        data: &RecordData,
+        now: i64,
+        log_len: u32,
+        moves: &mut Moves,
+    ) -> Result<Entry> {
         let is_in_range = self.tail_clock_range.0 <= now && now <= self.tail_clock_range.1;
         let tail = match self.dense_mut(self.tail) {
             Some(tail) if is_in_range && !tail.is_full() => tail,
             _ => self.open_tail(now, log_len, moves)?,
         };
-        let place = tail.push(row);
-        if row.is_live {
+        let place = tail.push(data);
+        if data.is_live {
             self.live_len += 1;
         } else if place == tail.first_remembered {
             self.update_chunk(self.tail, moves);
@@ -350,9 +356,10 @@ impl Log {
         // Use the smallest capacity unless the previous tail was filled. Otherwise, a clock that jumps back and forth
         // would allocate a large chunk for every few records.
         let was_full = self.dense(self.tail).is_some_and(Dense::is_full);
-        let rows = if was_full { (log_len / CHUNKS_PER_LOG).next_multiple_of(MIN_ROWS) } else { MIN_ROWS };
+        let capacity =
+            if was_full { (log_len / CHUNKS_PER_LOG).next_multiple_of(MIN_CAPACITY) } else { MIN_CAPACITY };
         self.close_tail(moves);
-        let (mut dense, values) = self.spares.take(rows.clamp(MIN_ROWS, MAX_ROWS))?;
+        let (mut dense, values) = self.spares.take(capacity.clamp(MIN_CAPACITY, MAX_CAPACITY))?;
         self.tail_clock_range = dense.reset(values, now, self.window);
         self.generation += if self.generation as u32 == u32::MAX { 2 } else { 1 };
         self.tail = self.tree.push(self.generation, Chunk::Dense(dense))?;
@@ -381,10 +388,10 @@ impl Log {
     /// Returns a copy of the record with this number. A remembered record's value is 0 unless `remembers_values` is
     /// set. The record must exist; otherwise, the call may return `None` or a wrong record, or panic.
     #[inline]
-    pub(super) fn row(&self, record: u32) -> Option<Row> {
+    pub(super) fn data(&self, record: u32) -> Option<RecordData> {
         let (number, place) = split(record);
-        let row = self.tree.nodes.get(number)?.chunk.row(place)?;
-        Some(if row.is_live || self.remembers_values { row } else { Row { value: 0, ..row } })
+        let data = self.tree.nodes.get(number)?.chunk.data(place)?;
+        Some(if data.is_live || self.remembers_values { data } else { RecordData { value: 0, ..data } })
     }
 
     /// Returns the entry (the broker's handle) for a record number. The record must exist, or the call may panic.
@@ -458,11 +465,11 @@ impl Log {
     #[cold]
     pub(super) fn remove(&mut self, record: u32, moves: &mut Moves) -> Option<Key> {
         let (number, place) = split(record);
-        let row = self.row(record)?;
+        let data = self.data(record)?;
         self.tree.nodes[number].chunk.remove(place, moves);
-        self.live_len -= u64::from(row.is_live);
+        self.live_len -= u64::from(data.is_live);
         self.update_chunk(number, moves);
-        Some(row.key)
+        Some(data.key)
     }
 
     // ----------------------------------------------------------------------------------------------------- memory
@@ -521,8 +528,9 @@ impl Log {
     pub(super) fn trim(&mut self, log_len: u32, moves: &mut Moves) {
         // Keep a non-empty tail whose capacity is small relative to the log. A broker may call `gc` between any two
         // batches, and starting a new chunk after each such call would increase the memory per ID.
-        let max_kept_rows = MIN_ROWS.max(log_len / (CHUNKS_PER_LOG / 2));
-        let is_wasteful = |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > max_kept_rows);
+        let max_kept_capacity = MIN_CAPACITY.max(log_len / (CHUNKS_PER_LOG / 2));
+        let is_wasteful =
+            |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > max_kept_capacity);
         if self.dense(self.tail).is_some_and(is_wasteful) {
             self.close_tail(moves);
         }

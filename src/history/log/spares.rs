@@ -10,7 +10,7 @@
 //!
 //! # Invariants
 //! 1. All spares in one list have the same capacity.
-//! 2. A list stops growing once it has capacity for `SPARE_ROWS` records, so emptying it frees at most 32 spares.
+//! 2. A list stops growing once it has capacity for `SPARE_CAPACITY` records, so emptying it frees at most 32 spares.
 //! 3. A spare chunk has no value array.
 
 use super::chunk::Chunk;
@@ -21,7 +21,7 @@ use allocator_api2::{boxed::Box, vec::Vec};
 
 /// Each free list accepts spares until their total capacity reaches this many records: two chunks of the largest size,
 /// or 32 of the smallest.
-const SPARE_ROWS: usize = 2048;
+const SPARE_CAPACITY: usize = 2048;
 
 /// Unused dense chunks and value arrays, which the log keeps so that it can open a chunk without allocating.
 pub(super) struct Spares {
@@ -40,16 +40,16 @@ impl Spares {
         self.chunks.allocator()
     }
 
-    /// Returns a dense chunk and an empty value array, each with capacity for `rows` records. Reuses spares of that
+    /// Returns a dense chunk and an empty value array, each with capacity for `capacity` records. Reuses spares of that
     /// size, and allocates otherwise. The chunk may still contain old records, so the caller must call [`Dense::reset`]
     /// with the array. Fails with [`Error::NoMemory`].
-    pub(super) fn take(&mut self, rows: u32) -> Result<(Box<Dense, Heap>, Values)> {
-        let chunk = self.chunks.pop().filter(|chunk| chunk.capacity() == rows);
-        let chunk = chunk.map_or_else(|| Dense::new(rows, self.heap()), Ok)?;
-        let values = self.values.pop().filter(|values| values.capacity() == rows as usize);
+    pub(super) fn take(&mut self, capacity: u32) -> Result<(Box<Dense, Heap>, Values)> {
+        let chunk = self.chunks.pop().filter(|chunk| chunk.capacity() == capacity);
+        let chunk = chunk.map_or_else(|| Dense::new(capacity, self.heap()), Ok)?;
+        let values = self.values.pop().filter(|values| values.capacity() == capacity as usize);
         let mut values = values.unwrap_or_else(|| Vec::new_in(self.heap().clone()));
         values.clear();
-        values.try_reserve_exact(rows as usize).map_err(|_| Error::NoMemory)?;
+        values.try_reserve_exact(capacity as usize).map_err(|_| Error::NoMemory)?;
         Ok((chunk, values))
     }
 
@@ -78,13 +78,13 @@ impl Spares {
     }
 }
 
-/// Adds `spare` to a free list, or frees it if the list is full or cannot grow. `rows` returns a spare's capacity.
+/// Adds `spare` to a free list, or frees it if the list is full or cannot grow. `capacity` returns a spare's capacity.
 /// Spares of any other capacity are freed first, so that the list follows the log's changing chunk size.
-fn keep_or_free<T>(spares: &mut Vec<T, Heap>, spare: T, rows: impl Fn(&T) -> usize) {
-    if spares.last().is_some_and(|last| rows(last) != rows(&spare)) {
+fn keep_or_free<T>(spares: &mut Vec<T, Heap>, spare: T, capacity: impl Fn(&T) -> usize) {
+    if spares.last().is_some_and(|last| capacity(last) != capacity(&spare)) {
         spares.clear();
     }
-    if spares.len() * rows(&spare) < SPARE_ROWS && spares.try_reserve(1).is_ok() {
+    if spares.len() * capacity(&spare) < SPARE_CAPACITY && spares.try_reserve(1).is_ok() {
         spares.push(spare);
     }
 }
