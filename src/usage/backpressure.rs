@@ -20,13 +20,7 @@ use std::time::Duration;
 pub(crate) type Rule = fn(i64) -> Goal;
 
 impl Shared<Usage> {
-    /// Counts `bytes` at this tracker and all parents without waiting, unless one of these trackers is full. Release
-    /// the bytes with [`decrease`](Self::decrease). Any thread may call this method, and it can
-    /// [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// Each tracker checks and counts in one atomic step, so at most one request exceeds that tracker's limit. A
-    /// request's size does not matter, so large requests cannot starve, and no `tick` is needed. Bytes that are set
-    /// aside for a waiting reservation count as free, and a request for 0 bytes always succeeds.
+    /// Like [`admit`](Self::admit), but fails instead of waiting, so a callback may call it too.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{Options, Usage}};
@@ -47,10 +41,14 @@ impl Shared<Usage> {
         self.try_count(Goal::Admit, bytes)
     }
 
-    /// Blocks until neither this tracker nor any parent is full, and counts `bytes`, even if they exceed a limit.
-    /// Release them with [`decrease`](Self::decrease). A request for 0 bytes succeeds immediately. A `timeout` of
-    /// `None` waits indefinitely. Any thread may call this method outside a callback, and it can
-    /// [run callbacks](Usage#threads-and-callbacks).
+    /// Blocks until neither this tracker nor any parent is full, and counts `bytes` at all of them, even if the bytes
+    /// exceed a limit. Release them with [`decrease`](Self::decrease). A request for 0 bytes succeeds immediately. A
+    /// `timeout` of `None` waits indefinitely. Any thread may call this method outside a callback, and it can [run
+    /// callbacks](Usage#threads-and-callbacks).
+    ///
+    /// Each tracker checks and counts in one atomic step, so at most one request exceeds that tracker's limit. A
+    /// request's size does not matter, so large requests cannot starve, and no `tick` is needed. Bytes that are set
+    /// aside for a waiting reservation count as free.
     ///
     /// # Errors
     /// No bytes are counted after an error.
@@ -87,11 +85,8 @@ impl Shared<Usage> {
         self.count_or_call_back(Goal::Admit, bytes, callback)
     }
 
-    /// Counts `bytes` at this tracker and all parents if they fit within every limit, without waiting. Release them
-    /// with [`decrease`](Self::decrease). A request for 0 bytes always succeeds. Any thread may call this method, and
-    /// it can [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// Prefer [`try_admit`](Self::try_admit) unless the limit must never be exceeded.
+    /// Like [`reserve`](Self::reserve), but fails instead of waiting, so a callback may call it too. Prefer
+    /// [`try_admit`](Self::try_admit) unless the limit must never be exceeded.
     ///
     /// # Errors
     /// - [`Error::Full`] if the bytes do not fit, or the free bytes are set aside for a waiting reservation. The error
@@ -102,44 +97,25 @@ impl Shared<Usage> {
         self.try_count(Goal::Reserve, bytes)
     }
 
-    /// Blocks until `bytes` fit within the limits of this tracker and all parents, and counts them. Release them with
-    /// [`decrease`](Self::decrease). A `timeout` of `None` waits indefinitely. Any thread may call this method outside
-    /// a callback, and it can [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// Prefer [`admit`](Self::admit) unless the limit must never be exceeded.
+    /// Like [`admit`](Self::admit), but blocks until all of `bytes` fit within the limits of this tracker and all
+    /// parents. Smaller reservations can overtake this one for a while, after which the tracker sets released bytes
+    /// aside for it. Prefer `admit` unless the limit must never be exceeded.
     ///
     /// # Errors
-    /// No bytes are counted after an error.
-    /// - [`Error::Timeout`] if the timeout expires.
-    /// - [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that is lowered during the wait.
-    /// - [`Error::Stopped`] if the call has to wait and this tracker or a parent is stopped, or if this tracker is
-    ///   closed during the wait.
-    /// - [`Error::Misuse`] if the call would deadlock by waiting in a callback that this tracker or a parent is
-    ///   running.
-    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
+    /// Those of [`admit`](Self::admit), and [`Error::Full`] as soon as `bytes` exceeds one of the limits, even one that
+    /// is lowered during the wait.
     #[inline]
     pub fn reserve(&self, bytes: u64, timeout: Option<Duration>) -> Result<()> {
         self.count_or_wait(Goal::Reserve, bytes, timeout)
     }
 
-    /// Reserves `bytes` like [`reserve`](Self::reserve), but calls back instead of blocking. Call [`tick`](Self::tick)
-    /// regularly if you use this method. For a future, use `acquire_owned`.
-    ///
-    /// Prefer [`admit_async`](Self::admit_async) unless the limit must never be exceeded.
-    ///
-    /// Returns `None` if the bytes were reserved immediately, in which case `callback` never runs. Otherwise, it
-    /// returns a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with
-    /// `Ok` when the bytes are reserved, with [`Error::Full`] if a limit is lowered below `bytes`, or with
-    /// [`Error::Stopped`] on shutdown.
-    ///
-    /// Any thread may call this method. The callback can run [on any thread](Usage#threads-and-callbacks), even before
-    /// this call returns, and should not block.
+    /// Like [`admit_async`](Self::admit_async), but waits until all of `bytes` fit, as [`reserve`](Self::reserve) does,
+    /// so smaller requests can overtake this one for a while. Call [`tick`](Self::tick) regularly if you use this
+    /// method. Prefer `admit_async` unless the limit must never be exceeded. For a future, use `acquire_owned`.
     ///
     /// # Errors
-    /// After an error, no bytes are counted and `callback` never runs.
-    /// - [`Error::Full`] if `bytes` exceeds the limit of this tracker or a parent.
-    /// - [`Error::Stopped`] if the request would have to wait and this tracker or a parent is stopped.
-    /// - [`Error::Invalid`] if `bytes` exceeds 2^56, or [`Error::NoMemory`] if the request cannot be allocated.
+    /// Those of [`admit_async`](Self::admit_async), and [`Error::Full`] if `bytes` exceeds the limit of this tracker or
+    /// a parent. If a limit is lowered below `bytes` during the wait, `callback` receives that error.
     pub fn reserve_async(
         &self,
         bytes: u64,

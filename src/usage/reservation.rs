@@ -139,27 +139,15 @@ impl fmt::Debug for Reservation<'_> {
 }
 
 impl Shared<Usage> {
-    /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that releases
-    /// them on drop. Any thread may call this method, and it can [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
-    ///
-    /// # Errors
-    /// [`Error::Full`] if the bytes are not available now, or [`Error::Invalid`] if `bytes` exceeds 2^56.
+    /// Like [`try_reserve`](Self::try_reserve), with the same errors, but returns a guard that releases the bytes on
+    /// drop. Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
     #[inline]
     pub fn try_acquire(&self, bytes: u64) -> Result<Reservation<'_>> {
         self.try_reserve(bytes).map(|()| Reservation::new(self, bytes))
     }
 
-    /// Blocks until `bytes` are reserved, like [`reserve`](Self::reserve), and returns a guard that releases them on
-    /// drop. A `timeout` of `None` waits indefinitely. Any thread may call this method outside a callback, and it can
-    /// [run callbacks](Usage#threads-and-callbacks).
-    ///
+    /// Like [`reserve`](Self::reserve), with the same errors, but returns a guard that releases the bytes on drop.
     /// Prefer [`admit`](Self::admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
-    ///
-    /// # Errors
-    /// [`Error::Timeout`] if the timeout expires, [`Error::Full`] if `bytes` exceeds a limit, [`Error::Stopped`] on
-    /// shutdown, and the other errors of [`reserve`](Self::reserve).
     pub fn acquire(&self, bytes: u64, timeout: Option<Duration>) -> Result<Reservation<'_>> {
         self.reserve(bytes, timeout).map(|()| Reservation::new(self, bytes))
     }
@@ -174,11 +162,8 @@ impl Shared<Usage> {
         amount(bytes).map(|_| Reservation::new(self, bytes))
     }
 
-    /// Reserves `bytes` without waiting, like [`try_reserve`](Self::try_reserve), and returns a guard that keeps the
-    /// tracker alive, so that the guard can move to another task. Any thread may call this method, and it can
-    /// [run callbacks](Usage#threads-and-callbacks).
-    ///
-    /// Prefer [`try_admit`](Self::try_admit) and [`adopt`](Self::adopt) unless the limit must never be exceeded.
+    /// Like [`try_acquire`](Self::try_acquire), but the guard keeps the tracker alive, so that it can move to another
+    /// task.
     ///
     /// ```
     /// # use queuecore::{Heap, usage::{AcquireError, Options, Usage}};
