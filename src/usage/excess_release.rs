@@ -19,9 +19,9 @@
 //!    `Locked::own_corrections`, and deducts them from those of its children. It updates that number and its count
 //!    under the tracker's lock, so that the two kinds of correction cannot interleave.
 //!
-//! A parent cannot tell whether a child caused its deficit. So if the broker has released too much at the parent itself,
-//! the parent wrongly deducts that amount from its children's later corrections. Its count is then too low, until it
-//! next stops at zero.
+//! A parent cannot tell whether a child caused its deficit. So if the broker has released too much at the parent
+//! itself, the parent wrongly deducts that amount from its children's later corrections. Its count is then too low,
+//! until it next stops at zero.
 
 use super::counter::Wakeups;
 use super::tracker::Usage;
@@ -29,8 +29,8 @@ use crate::sync::{self, Ordering::*};
 
 impl Usage {
     /// Raises a negative count to 0, corrects the parents, and returns whether it has done so. In that case, the bounds
-    /// of all levels are invalid, so that the next change runs the wake-ups if the caller does not. The caller must hold
-    /// no lock.
+    /// of all levels are invalid, so that the next change runs the wake-ups if the caller does not. The caller must
+    /// hold no lock.
     #[cold]
     pub(super) fn stop_at_zero(&self) -> bool {
         if self.may_be_negative() {
@@ -77,8 +77,8 @@ impl Usage {
     }
 
     /// Lets the counts of this tracker and its parents become negative until this tracker is freed, instead of stopping
-    /// them at 0. This is for a [binding](super::layout) that has to reproduce the behaviour of another counter. Any thread
-    /// may call it.
+    /// them at 0. This is for a [binding](super::layout) that has to reproduce the behaviour of another counter. Any
+    /// thread may call it.
     pub fn allow_negative(&self) {
         // The lock keeps a second caller from returning before all levels are exempt.
         let _locked = self.lock();

@@ -106,8 +106,8 @@ impl Generations {
         self.fenced.fetch_max(generation + 1, Release);
     }
 
-    /// Ends all ownership for good, so that calls that start afterwards need no heavy fence. It does not wait for the
-    /// fences of other threads, because a forked child could then wait for a thread that it does not have.
+    /// Ends all ownership permanently, so that calls that start afterwards need no heavy fence. It does not wait for
+    /// the fences of other threads, because a forked child could then wait for a thread that it does not have.
     pub(in crate::usage) fn disable(&self) {
         self.is_disabled.store(true, SeqCst);
         if self.is_registered.load(SeqCst) {

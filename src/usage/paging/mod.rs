@@ -1,5 +1,5 @@
-//! The parts of a tracker that only paging uses, apart from window shrinking in `paging/window_shrinking.rs`. Skip this directory
-//! if you only need memory limits.
+//! The state and the methods of a tracker that only cursors and groups use. Skip this directory if you only need memory
+//! limits.
 //!
 //! Queues on different threads share nothing but their trackers, so everything that they coordinate lives here.
 //!
@@ -8,8 +8,14 @@
 //! | `reserve_pool.rs` | The reserve pool, and the bytes reserved for reads | Cursors |
 //! | `abandoned_bytes.rs` | Reserved bytes that a pull must not release itself | Cursors |
 //! | `shortage.rs` | Who lacks memory, and how the groups learn of it | Groups |
+//! | `window_shrinking.rs` | When prefetch windows shrink for a large reservation | Cursors, `waiting/` |
 //! | `quotas.rs` | How many queues divide the quotas, and their weights | Groups |
 //! | `refusals.rs` | The sizes of reservations that were refused | `shortage.rs` |
+//!
+//! Some paging code has to live with the rest of the tracker. `waiting/` treats the requests of cursors
+//! (`Asker::Cursor` and `Goal::Page`) specially, and `waiting/pin.rs` also waits for the pins on a reserve pool.
+//! `charge.rs` has the reservations for caches and for a single level. `charge.rs` reports refusals to `shortage.rs`,
+//! and `waiting/` reports new requests.
 
 mod abandoned_bytes;
 pub(super) mod quotas;

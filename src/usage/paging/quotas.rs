@@ -5,7 +5,7 @@
 //! 1. The counts are the sum of what the groups below have added. A group subtracts only what it has added before, so
 //!    no count is ever negative. No addition is lost either: the counts are stored with the reserve pools, which
 //!    `PoolOwner::new` creates at all parents when a queue is added, before the queue can have a claim.
-//! 2. The number of queues and the sum of their weights share one atomic word. A thread that reads them while
+//! 2. The number of queues and the sum of their weights share one atomic integer. A thread that reads them while
 //!    other groups make changes therefore always gets a mean weight that was true at some moment.
 //!
 //! Groups use the counts only to decide how much to read and to evict. No thread relies on them to see another thread's

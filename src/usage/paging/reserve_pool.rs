@@ -65,7 +65,8 @@ struct Pool {
     whole: Shared<Usage>,
     /// Counts the part of `whole` that was borrowed on a turn. Its limit is the FIFO half. Borrowing out of turn does
     /// not count here, because that traffic could keep this tracker full indefinitely. A queue that waits for its turn
-    /// would then starve, if its consumer needs more messages before it acknowledges a batch (`cursor/accounting/borrowing.rs`).
+    /// would then starve, if its consumer needs more messages before it acknowledges a batch
+    /// (`cursor/accounting/borrowing.rs`).
     fifo_half: Shared<Usage>,
     /// The bytes of borrowed messages that are in memory, for the statistics.
     borrowed: AtomicI64,
@@ -95,7 +96,8 @@ impl Source {
     pub const ALL: [Source; 3] = [Source::Free, Source::Pool, Source::Turn];
 
     /// Calls `action` for each source in the order of `ALL`. The calls are written out because the compiler does not
-    /// unroll a loop over `ALL`, which would slow down a cursor that is waiting for memory (`cursor/accounting/waiter.rs`).
+    /// unroll a loop over `ALL`, which would slow down a cursor that is waiting for memory
+    /// (`cursor/accounting/waiter.rs`).
     #[inline(always)]
     pub fn for_each(mut action: impl FnMut(Source)) {
         action(Source::Free);
@@ -350,17 +352,17 @@ impl Usage {
 
     /// Returns the size of the first reservation in line, or 0 if the line is empty. This takes no lock, so the result
     /// can be wrong while another thread changes the limit. That is harmless, because cursors use the result only to
-    /// decide whether to shrink their prefetch windows (`cursor/accounting/window_shrinking.rs`). At worst, a window shrinks one
-    /// acknowledgement later.
+    /// decide whether to shrink their prefetch windows (`cursor/accounting/window_shrinking.rs`). At worst, a window
+    /// shrinks one acknowledgement later.
     #[inline]
     pub(crate) fn first_request_bytes(&self) -> u64 {
         (self.counter.limit() - self.counter.reservable.load(Relaxed)).max(0) as u64
     }
 
-    /// Counts acknowledged bytes towards the grace period in `paging/window_shrinking.rs`, and returns whether prefetch windows
-    /// should now shrink to make room for the largest producer's reservation in line. `cursor/accounting/window_shrinking.rs` calls this
-    /// when a borrowing queue acknowledges a message while the first reservation in line exceeds 5 % of the limit. This
-    /// takes the tracker's lock.
+    /// Counts acknowledged bytes towards the grace period in `window_shrinking.rs`, and returns whether prefetch
+    /// windows should now shrink to make room for the largest producer's reservation in line.
+    /// `cursor/accounting/window_shrinking.rs` calls this when a borrowing queue acknowledges a message while the first
+    /// reservation in line exceeds 5 % of the limit. This takes the tracker's lock.
     pub(crate) fn note_ack_and_check_stuck(&self, bytes: u64) -> bool {
         let Some(pool) = self.pool() else { return false };
         let limit = self.counter.limit();
@@ -380,8 +382,9 @@ impl Usage {
 }
 
 impl Shared<Usage> {
-    /// Counts a change at this level alone. A cursor uses this for its queue's own tracker (`cursor/accounting/account.rs`), which
-    /// counts a page only when its messages arrive. The parents have already counted the page when it was reserved.
+    /// Counts a change at this level alone. A cursor uses this for its queue's own tracker
+    /// (`cursor/accounting/account.rs`), which counts a page only when its messages arrive. The parents have already
+    /// counted the page when it was reserved.
     pub(crate) fn change_here(&self, bytes: i64) {
         self.run_wakeups(self.counter.add(bytes, sync::current_cpu()));
     }
@@ -395,8 +398,8 @@ impl Shared<Usage> {
     }
 
     /// The part of `tick` that concerns paging. It releases the bytes that pulls anywhere in the tree could not release
-    /// themselves (`abandoned_bytes.rs`). It also checks, at the reserve pools of this tracker and its parents, whether the
-    /// first reservation in line has stalled.
+    /// themselves (`abandoned_bytes.rs`). It also checks, at the reserve pools of this tracker and its parents, whether
+    /// the first reservation in line has stalled.
     pub(in crate::usage) fn tick_pools(&self) {
         if let Some(root) = self.path().last().and_then(PoolOwner::of) {
             root.release_abandoned_below();

@@ -117,7 +117,7 @@ pub(crate) struct EvictionOffer {
     /// The number of groups that have stopped waiting for consumers to bring the usage down to the low watermark
     /// (`CatchUpPeriod` in `group/policy.rs`). While this is 0, only `bytes_without_consumers` count as evictable.
     pub groups_done_waiting: u32,
-    /// All caches, kept bodies and reads in progress, in millionths of the limit. It is updated only every
+    /// The bytes of all caches, sent bodies and reads in progress, in millionths of the limit. It is updated only every
     /// `WAIVER_TICKS` (`group/policy.rs`).
     pub paging_ppm: u32,
 }
@@ -391,7 +391,7 @@ impl Usage {
         (missing > 0).then_some(Shortage { ticket, bytes: bytes as u64, missing_bytes: missing as u64 })
     }
 
-    /// The pending notification with the highest watermark. This takes the tracker's lock.
+    /// Returns the pending low-watermark notification with the highest percentage. This takes the tracker's lock.
     pub(crate) fn low_watermark(&self) -> Option<LowWatermark> {
         let requests = &self.lock().waiters.requests;
         let percent = Some(requests.merged()).filter(|keys| keys.has(LOW_WATERMARK))?.below;

@@ -1,9 +1,9 @@
-//! Decides when prefetch windows shrink to free memory for a large request (`cursor/policy/window_shrinking.rs`). **This
-//! matters only** in brokers whose producers `reserve` more than 5 % of a parent's limit at once.
+//! Decides when prefetch windows shrink to free memory for a large request (`cursor/policy/window_shrinking.rs`).
+//! **This matters only** in brokers whose producers `reserve` more than 5 % of a parent's limit at once.
 //!
 //! A producer that merely outruns its disk needs no help, because the next completed write frees memory for it. A
 //! tracker cannot tell a slow write from memory that is never released, so it first lets the request wait for a *grace
-//! period*. Only then is the request considered stuck, and windows shrink. The tracker measures the grace period by the
+//! period*. Only then do windows shrink. The tracker measures the grace period by the
 //! acknowledgements of queues that borrow from the reserve pool, and ends it at the earliest of three events:
 //!
 //! - A second has passed since the first of these acknowledgements.
@@ -76,7 +76,7 @@ impl WindowShrinking {
 }
 
 /// The state of a tracker's grace period. Only the holder of the tracker's lock reads or writes it, so relaxed ordering
-/// is enough. The fields are atomic because they are stored outside that mutex, in `Pool` (`paging/reserve_pool.rs`).
+/// is enough. The fields are atomic because they are stored outside that mutex, in `Pool` (`reserve_pool.rs`).
 /// Only the parents of queues have a `Pool`, so the fields cost no memory per queue.
 pub(in crate::usage) struct GracePeriod {
     /// The bytes that borrowing queues have acknowledged in this grace period, while a large request waited.
@@ -118,8 +118,8 @@ impl GracePeriod {
     }
 
     /// Ends the grace period if `request`, the size of the first reservation in line, is large. `watch_for_stall` in
-    /// `fairness.rs` calls this when the bytes set aside for that reservation block a smaller one. Unless windows
-    /// shrink now, the first reservation may reach its stall timeout and lose its place in line.
+    /// `waiting/fairness.rs` calls this when the bytes set aside for that reservation block a smaller one. Unless
+    /// windows shrink now, the first reservation may reach its stall timeout and lose its place in line.
     ///
     /// If the grace period was keeping windows from shrinking, this returns the time at which it would have expired, so
     /// that the caller can exclude the grace period from the stall timeout. That time can be long past, because the

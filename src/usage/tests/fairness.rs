@@ -108,7 +108,8 @@ impl Engine for Model {
     }
 }
 
-/// A producer with one request at a time, and a consumer that frees a batch after each pause. Times are milliseconds.
+/// A producer with one request at a time, and a consumer that releases a batch after each pause. Times are
+/// milliseconds.
 #[derive(Clone, Default, Debug)]
 struct Flow {
     bytes: u64,

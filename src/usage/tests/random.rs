@@ -1,4 +1,5 @@
-//! Random operations: on one thread against plain arithmetic, on many threads against what must hold always and at the end.
+//! Randomized tests. Those with one thread compare the tracker with a plain count. Those with many threads check its
+//! invariants while they run, and the count at the end.
 
 use super::counter::Wakeups;
 use super::waiting::keys::{Keys, NO_NEED};
@@ -68,7 +69,7 @@ fn one_thread_matches_a_plain_count() {
     }
 }
 
-/// Reservations only: no limit is exceeded at any moment, and every wait ends.
+/// The threads count only by reserving, so no limit may be exceeded at any moment, and every wait must complete.
 #[test]
 fn many_threads_reserve_on_two_levels() {
     for seed in 0..sampled(30).max(3) * rounds() {
@@ -99,7 +100,7 @@ fn many_threads_reserve_on_two_levels() {
                                 held.push((child, bytes));
                             }
                             2 => {
-                                // What the callback gets, it returns.
+                                // The callback releases the bytes that it is granted.
                                 let usage = child.clone();
                                 let ended = Arc::new(AtomicI64::new(0));
                                 let end = ended.clone();
@@ -139,7 +140,8 @@ fn many_threads_reserve_on_two_levels() {
     }
 }
 
-/// Everything at once, with listeners that see a chain of values up to the final one.
+/// Threads mix all kinds of changes. Each listener must see an unbroken chain of percentages that ends with the final
+/// one.
 #[test]
 fn many_threads_count_while_others_listen() {
     for seed in 0..unless_miri(sampled(30).max(3), 2) * rounds() {
@@ -186,7 +188,7 @@ fn many_threads_count_while_others_listen() {
     }
 }
 
-/// Small changes on many processors carry the usage across thresholds and limits, mostly in sharded mode.
+/// Small changes on many CPUs carry the usage across queried percentages and the limit, mostly in sharded mode.
 #[test]
 fn precharge_changes_no_result() {
     let (mut steps, mut sharded_steps) = (0, 0);

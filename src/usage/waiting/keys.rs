@@ -16,8 +16,8 @@ pub(in crate::usage) struct Keys {
     /// Equal to `need` if the request is from a small queue, which may take bytes that are set aside. For any other
     /// request, this is `NO_NEED`.
     pub small_queue_need: i64,
-    /// The size of a producer's reservation in line, or 0 for any other request. Merging keeps the largest, from which
-    /// `note_ack_and_check_stuck` decides whether prefetch windows should shrink (`paging/window_shrinking.rs`).
+    /// The size of a producer's reservation in line, or 0 for any other request. Merging keeps the largest, which
+    /// decides whether prefetch windows should shrink (`paging/window_shrinking.rs`).
     pub producer_bytes: i64,
     /// The reservation's place in line, where the lowest is first. It starts as the request's ticket, a sequence number
     /// assigned at creation. A reservation that stalls gets a new, higher number, which puts it at the back.

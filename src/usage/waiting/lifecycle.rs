@@ -149,8 +149,8 @@ impl Shared<Usage> {
         Ok(request)
     }
 
-    /// Completes the broker's notifications at this tracker whose watermarks are exceeded by at most `paging_bytes`.
-    /// Those that their callbacks make have to wait for the next call.
+    /// Completes the broker's low-watermark notifications at this tracker whose watermarks are exceeded by at most
+    /// `paging_bytes`. New notifications that their callbacks request have to wait for the next call.
     pub(crate) fn waive_low_watermarks(&self, paging_bytes: u64) {
         let (mut next, end) = (0, sync::next_number());
         let is_waived = |request: &Request| {

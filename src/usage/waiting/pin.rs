@@ -75,8 +75,8 @@ impl Deref for OwnRequest {
 }
 
 thread_local! {
-    /// The trackers that this thread has pinned, so that closing one does not wait for its own thread. The caller may be
-    /// a callback that runs under the pin, or another fiber while that callback is suspended.
+    /// The trackers that this thread has pinned, so that closing one does not wait for its own thread. The caller may
+    /// be a callback that runs under the pin, or another fiber while that callback is suspended.
     static OWN_PINS: AddressSet = AddressSet::default();
 }
 

@@ -1,4 +1,4 @@
-//! The steps of the C interface on up to three levels, racing with each other and with the calls of the Rust API.
+//! Models of the C interface's steps on up to three levels, which race with each other and with calls of the Rust API.
 
 use super::*;
 use crate::usage::per_message::Next;

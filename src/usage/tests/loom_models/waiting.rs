@@ -1,4 +1,4 @@
-//! Requests that wait, listeners, and trackers that go meanwhile.
+//! Models of waiting requests and listeners, and of trackers that are closed or dropped while a request waits.
 
 use super::*;
 use crate::sync::{AtomicU64, Mutex};
@@ -76,7 +76,7 @@ fn a_release_into_a_shard_wakes_a_sleeper() {
     });
 }
 
-/// Two requests wait, and the thread that ends the first one has to look after the other.
+/// Two requests wait, and the thread that grants the first one is also responsible for granting the second.
 #[test]
 fn one_release_grants_two_requests() {
     model(1, || {
@@ -106,7 +106,8 @@ fn a_sleeper_that_was_overtaken_is_woken_again() {
     });
 }
 
-/// Both levels are full. The child gets room last, and its decrease frees the parent, too.
+/// Both levels lack space. The other thread first releases bytes at the parent, and then at the child, which releases
+/// them at the parent too.
 #[test]
 fn a_sleeper_moves_between_two_levels() {
     model(1, || {
@@ -126,7 +127,7 @@ fn a_sleeper_moves_between_two_levels() {
     });
 }
 
-/// The child counts what its parent refuses for a moment, and that may make somebody wait at the child.
+/// The child briefly counts the bytes that its parent refuses, which can make another request wait at the child.
 #[test]
 fn a_refusal_by_the_parent_wakes_a_sleeper_at_the_child() {
     model(1, || {
@@ -160,7 +161,7 @@ fn a_listener_sees_a_chain_of_values() {
     });
 }
 
-/// The host holds a lock that only the request's callback takes.
+/// The broker holds a lock that only the request's callback takes, so `stop_listening` must not wait for that callback.
 #[test]
 fn removing_a_listener_waits_for_its_call_alone() {
     model(1, || {
@@ -175,7 +176,8 @@ fn removing_a_listener_waits_for_its_call_alone() {
             })
             .unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-5));
-        // Otherwise this thread may have to run the request's callback itself.
+        // Take the lock only once the listener has run. Before that, this thread may have to run the request's callback
+        // itself.
         let guard = (broker.1.load(SeqCst) > 0).then(|| sync::lock(&broker.0));
         usage.stop_listening();
         broker.1.fetch_add(8, SeqCst);
@@ -265,7 +267,8 @@ fn a_dropped_request_keeps_no_bytes() {
     });
 }
 
-/// Whatever a call on the root does with a request of the leaf, the host drops the last pointers: the bytes are gone.
+/// A call at the root grants or fails a request of the leaf, while the broker closes the leaf and its parent. The
+/// broker must be the one to drop their last pointers, so their bytes have left the root when it has done so.
 #[test]
 fn no_pin_outlasts_a_closed_tracker() {
     let calls: [fn(&Shared<Usage>); 3] =
@@ -352,7 +355,8 @@ fn a_queued_admit_does_not_overtake_one_that_moves_to_the_child() {
     });
 }
 
-/// If it did, each admit would force the next onto the slow path, long after the tracker has stopped being full.
+/// If an immediate grant made another `admit` wait, each one would force the next onto the slow path, long after the
+/// tracker has stopped being full.
 #[test]
 fn an_admit_that_is_granted_at_once_does_not_make_another_wait() {
     model(1, || {
