@@ -10,21 +10,23 @@ use std::mem::ManuallyDrop;
 use std::ops::Deref;
 use std::ptr::NonNull;
 
-/// A reference-counted pointer like `std::sync::Arc`, but a full heap is an error and does not end the process.
+/// A reference-counted pointer like `std::sync::Arc`, except that a failed allocation returns an error instead of
+/// aborting the process.
 ///
 /// Most methods on this page are those of a tracker. [`Usage`](crate::usage::Usage) lists them by task.
 pub struct Shared<T>(NonNull<Counted<T>>, PhantomData<Counted<T>>);
 
-/// Keeps a value alive like a [`Shared`], but does not prevent its last call. The value itself may own such a pointer, if that
-/// call breaks the cycle.
+/// A pointer that keeps a value alive like a [`Shared`], but does not keep its drop hook from running. The value itself
+/// may own such a pointer, provided that the hook breaks the cycle.
 pub(crate) struct Keeper<T>(ManuallyDrop<Shared<T>>);
 
 #[repr(C)]
 struct Counted<T> {
     value: T,
-    /// The lower half counts each `Shared`. The upper half counts each `Keeper`, and all `Shared` together as one more.
+    /// The lower half counts the `Shared` pointers. The upper half counts the `Keeper` pointers, plus one collective
+    /// reference that is held as long as any `Shared` exists.
     references: References,
-    /// Runs when the last `Shared` is dropped and a `Keeper` is left.
+    /// Runs when the last `Shared` is dropped, if a `Keeper` remains.
     drop_hook: fn(&Shared<T>),
     heap: Heap,
 }
@@ -49,7 +51,7 @@ unsafe impl<T: Send + Sync> Send for Shared<T> {}
 unsafe impl<T: Send + Sync> Sync for Shared<T> {}
 
 impl<T> Shared<T> {
-    /// Moves a value into memory from a heap.
+    /// Moves a value into a new allocation from `heap`.
     pub fn new(value: T, heap: &Heap) -> Result<Shared<T>> {
         Shared::with_drop_hook(value, |_| (), heap)
     }
@@ -64,13 +66,14 @@ impl<T> Shared<T> {
         Ok(Shared(block, PhantomData))
     }
 
-    /// Where the value lies.
+    /// Returns the heap from which the value was allocated.
     pub(crate) fn heap(&self) -> &Heap {
         // SAFETY: as in `deref`.
         unsafe { &self.0.as_ref().heap }
     }
 
-    /// Returns the value's address. The value lives until `from_raw` has made a pointer of it again.
+    /// Consumes the pointer, and returns the value's address. The value stays alive until you convert the address back
+    /// with [`from_raw`](Self::from_raw).
     pub fn into_raw(self) -> *const T {
         // SAFETY: as in `deref`. A pointer made from a `&T` would not permit `from_raw` to reach the count.
         let value = unsafe { &raw const (*self.0.as_ptr()).value };
@@ -78,10 +81,10 @@ impl<T> Shared<T> {
         value
     }
 
-    /// The pointer that `into_raw` has taken.
+    /// Recovers the pointer that [`into_raw`](Self::into_raw) has consumed.
     ///
     /// # Safety
-    /// `value` is from `into_raw`. Each call of that permits one call of this.
+    /// `value` must come from `into_raw`, and each result of that method may be passed here only once.
     pub unsafe fn from_raw(value: *const T) -> Shared<T> {
         // SAFETY: the value is part of a `Counted<T>`.
         let counted = unsafe { value.byte_sub(std::mem::offset_of!(Counted<T>, value)) };
@@ -102,11 +105,12 @@ impl<T> Shared<T> {
 
     #[inline]
     fn references(&self) -> &References {
-        // SAFETY: as in `deref`. Only the count is borrowed: once it has dropped, another thread may free the rest.
+        // SAFETY: as in `deref`. Only the count is borrowed, because another thread may free the block once the count
+        // has been decremented.
         unsafe { &(*self.0.as_ptr()).references }
     }
 
-    /// Takes an amount from the references, and returns the rest.
+    /// Subtracts `amount` from the reference count, and returns the new count.
     #[inline]
     fn release(&self, amount: u64) -> u64 {
         tsan::release(self.references());
@@ -114,12 +118,12 @@ impl<T> Shared<T> {
     }
 
     /// # Safety
-    /// No other pointer is left, and this one is not used again.
+    /// No other pointer to the value may exist, and this one must not be used again.
     #[inline(never)]
     unsafe fn free(&self) {
         tsan::acquire(self.references());
         let counted = self.0.as_ptr();
-        // SAFETY: as the caller promises. The value is dropped where it lies, which avoids a copy on the stack.
+        // SAFETY: as the caller promises. The value is dropped in place, which avoids a copy on the stack.
         let heap = unsafe {
             std::ptr::drop_in_place(&raw mut (*counted).value);
             (&raw const (*counted).heap).read()
@@ -128,11 +132,11 @@ impl<T> Shared<T> {
         unsafe { heap.deallocate(self.0.cast(), Counted::<T>::LAYOUT) };
     }
 
-    /// The last `Shared` is gone, and leaves the reference that all of them had together.
+    /// Runs the drop hook after the last `Shared` has been dropped, and then releases the collective reference.
     #[cold]
     fn drop_before_keepers(&self) {
         let keeper = Keeper(ManuallyDrop::new(Shared(self.0, PhantomData)));
-        // SAFETY: that reference keeps the block.
+        // SAFETY: the collective reference, which `keeper` now owns, keeps the block alive.
         (unsafe { self.0.as_ref() }.drop_hook)(&keeper);
     }
 
@@ -160,7 +164,7 @@ impl<T: std::fmt::Debug> std::fmt::Debug for Shared<T> {
 
 impl<T> Clone for Shared<T> {
     fn clone(&self) -> Shared<T> {
-        // The first one again, cloned from a `Keeper`.
+        // If no `Shared` existed, this one is cloned from a `Keeper`, and has to restore the collective reference.
         if self.references().fetch_add(1, Relaxed).is_multiple_of(KEEPER) {
             self.references().fetch_add(KEEPER, Relaxed);
         }
@@ -172,7 +176,7 @@ impl<T> Drop for Shared<T> {
     #[inline]
     fn drop(&mut self) {
         match self.release(1) {
-            // SAFETY: only the reference of all `Shared` together is left, and this was the last of them.
+            // SAFETY: this was the last `Shared`, and only the collective reference is left, so there is no `Keeper`.
             KEEPER => unsafe { self.free() },
             rest if rest.is_multiple_of(KEEPER) => self.drop_before_keepers(),
             _ => {}

@@ -1,11 +1,11 @@
-//! Which processor runs the calling thread: what per-processor memory is chosen by.
+//! Finds the CPU on which the calling thread runs, so that a tracker can select its per-CPU shard.
 //!
-//! Processors are numbered from 0 in the order in which the process first counts on them. So one that may only use
-//! processors 2 and 6 finds them under 0 and 1.
+//! CPUs are numbered from 0, in the order in which the process first counts bytes on them. A process that is confined
+//! to the system's CPUs 2 and 6 therefore sees them as 0 and 1, and uses only two shards.
 
 use super::{AtomicU32, Ordering::Relaxed};
 
-/// Our numbers plus 1 by those of the system, or 0.
+/// Maps the system's number of a CPU to our number plus 1, or to 0 if none has been assigned yet.
 static NUMBERS: [AtomicU32; 1024] = [const { AtomicU32::new(0) }; 1024];
 static IN_USE: AtomicU32 = AtomicU32::new(0);
 /// The number of CPUs that the system reports, or 0 until the first tracker is created.
@@ -13,18 +13,19 @@ static OF_MACHINE: AtomicU32 = AtomicU32::new(0);
 
 #[cfg(test)]
 thread_local! {
-    /// Lets a test play the processors of a large machine.
+    /// Overrides the system's CPU number for this thread, so that a test can simulate a large machine.
     pub(crate) static PLAYED: std::cell::Cell<Option<usize>> = const { std::cell::Cell::new(None) };
 }
 
-/// The number of the processor that runs this thread. The thread may move at any moment.
+/// Returns the number of the CPU that runs this thread. It is only a hint, because the thread can migrate at any
+/// moment.
 #[inline(always)]
 pub(crate) fn current_cpu() -> usize {
     look_up(1)
 }
 
-/// The same as `current_cpu`, for the detection of contention. Samples are rare, so each ages a cached number by several
-/// lookups. Otherwise, threads that have moved apart would long seem to share a CPU.
+/// Like `current_cpu`, for detecting contention. Samples are rare, so each counts as several lookups towards the expiry
+/// of a cached number. Otherwise, threads that have migrated to different CPUs would seem to share one for a long time.
 pub(crate) fn sampled_cpu() -> usize {
     look_up(8)
 }
@@ -66,7 +67,7 @@ fn ask_system(weight: u32) -> usize {
     number
 }
 
-/// The same as `current_cpu`, if that needs no call of a function.
+/// Like `current_cpu`, but returns `None` if finding the number would require a function call.
 #[inline(always)]
 pub(crate) fn known_cpu() -> Option<usize> {
     if cfg!(test) { Some(current_cpu()) } else { number_of(rseq::current_cpu()?) }
@@ -81,19 +82,19 @@ fn number_of(system: usize) -> Option<usize> {
 #[inline(never)]
 fn assign_number(system: usize) -> usize {
     let number = &NUMBERS[system % NUMBERS.len()];
-    // Only one thread draws a number for a processor. Until it has one, others use 0.
+    // The compare-and-swap selects one thread to assign this CPU's number. Until it has done so, other threads use 0.
     if number.compare_exchange(0, 1, Relaxed, Relaxed).is_ok() {
         number.store(IN_USE.fetch_add(1, Relaxed) + 1, Relaxed);
     }
     number_of(system).unwrap_or(0)
 }
 
-/// How many processors have a number.
+/// Returns how many CPUs have been assigned a number.
 pub(crate) fn cpus_in_use() -> usize {
     IN_USE.load(Relaxed) as usize
 }
 
-/// How many processors may get one, wherever the calling thread is pinned.
+/// Returns how many CPUs can be assigned a number, regardless of the calling thread's affinity.
 pub(crate) fn cpus_of_machine() -> usize {
     let highest_seen = NUMBERS.iter().rposition(|number| number.load(Relaxed) != 0).unwrap_or(0);
     (OF_MACHINE.load(Relaxed) as usize).max(highest_seen + 1)
@@ -110,14 +111,14 @@ pub(crate) fn prepare_cpu_numbers() {
     }
 }
 
-/// Since glibc 2.35, the kernel keeps the number of the processor in thread-local memory (`struct rseq`). A call of the
-/// C library costs as much as an atomic operation.
+/// Since glibc 2.35, the kernel keeps the CPU number in thread-local memory (`struct rseq`). Reading it there avoids a
+/// call to the C library, which costs as much as an atomic operation.
 #[cfg(all(not(portable), any(target_arch = "x86_64", target_arch = "aarch64"), not(miri)))]
 mod rseq {
     use crate::sync::{AtomicBool, AtomicI64, Ordering::Relaxed};
     use std::ffi::CStr;
 
-    /// Where `struct rseq` is, relative to the thread pointer; 0 if it is not known, or does not exist.
+    /// The offset of `struct rseq` from the thread pointer, or 0 if it is unknown or the struct does not exist.
     static OFFSET: AtomicI64 = AtomicI64::new(0);
 
     #[cfg(target_arch = "aarch64")]
@@ -140,8 +141,8 @@ mod rseq {
             return None;
         }
         let number: u32;
-        // SAFETY: the C library has registered a `struct rseq` at this distance from the thread pointer, for each thread. Its
-        // first field is the number of a processor at any time. The instruction only reads it.
+        // SAFETY: the C library has registered a `struct rseq` at this offset from each thread's thread pointer. Its
+        // first field always holds a CPU number, and the instruction only reads that field.
         unsafe {
             std::arch::asm!("mov {:e}, dword ptr fs:[{}]", out(reg) number, in(reg) offset,
                 options(nostack, preserves_flags, readonly));
@@ -149,18 +150,18 @@ mod rseq {
         Some(number as usize)
     }
 
-    /// Finds `struct rseq`, in the first call.
+    /// Looks up the offset of `struct rseq`. Only the first call does anything.
     pub(crate) fn prepare() {
         static IS_DONE: AtomicBool = AtomicBool::new(false);
         if IS_DONE.load(Relaxed) || IS_DONE.swap(true, Relaxed) {
             return;
         }
-        // SAFETY: it looks up names. The C library documents the types of both variables.
+        // SAFETY: `dlsym` only looks up the symbols, and the C library documents the types of both variables.
         let (offset, size) = unsafe {
             let find = |name: &CStr| libc::dlsym(libc::RTLD_DEFAULT, name.as_ptr());
             (find(c"__rseq_offset").cast::<i64>().as_ref(), find(c"__rseq_size").cast::<u32>().as_ref())
         };
-        // The size is 0 if the kernel has refused.
+        // The size is 0 if the kernel has refused the registration.
         if let (Some(offset), Some(1..)) = (offset, size) {
             OFFSET.store(*offset, Relaxed);
         }

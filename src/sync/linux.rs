@@ -1,4 +1,4 @@
-//! What Linux tells about processors and time. `portable.rs` has the same for other systems.
+//! The CPU number, the CPU count and a coarse clock on Linux. `portable.rs` has the same functions for other systems.
 
 #[inline(always)]
 pub(super) fn current_cpu() -> usize {
@@ -7,8 +7,8 @@ pub(super) fn current_cpu() -> usize {
 }
 
 pub(super) fn cpu_count() -> usize {
-    // A container may show fewer processors than its threads are allowed on.
-    // SAFETY: all bytes of the set may be 0, and the call writes no more than its size. `sysconf` only reads.
+    // A container may report fewer CPUs than the affinity mask of its threads allows, so use the larger count.
+    // SAFETY: all zeros is a valid `cpu_set_t`, and the call writes no more than its size. `sysconf` only reads.
     let (configured, allowed) = unsafe {
         let mut set: libc::cpu_set_t = std::mem::zeroed();
         libc::sched_getaffinity(0, size_of_val(&set), &raw mut set);

@@ -1,7 +1,16 @@
-//! Atomics, locks, time and the number of the running processor.
+//! Atomics, locks, clocks and the current CPU's number.
 //!
-//! All other files take them from here: under `--cfg loom` they are loom's, so that the models check the code that
-//! ships. `clippy.toml` forbids the originals elsewhere.
+//! The rest of the library imports these from here, and `clippy.toml` forbids the originals elsewhere. Under
+//! `--cfg loom`, they are replaced by loom's versions, so that the models check the code that ships.
+//!
+//! | File | Purpose |
+//! |---|---|
+//! | `cpu.rs` | The number of the current CPU, which selects a shard |
+//! | `linux.rs`, `portable.rs` | The system's CPU numbers and coarse clock |
+//! | `membarrier.rs` | The asymmetric fence that lets a counter have an owner |
+//! | `tsan.rs` | Annotations for a broker that is built with ThreadSanitizer |
+//! | `process.rs` | Signal masks for the library's threads, and detecting forks |
+//! | `address_set.rs` | A record of the objects that a thread's unfinished calls are using |
 #![allow(clippy::disallowed_types, reason = "all other files take them from here")]
 #![allow(dead_code, reason = "each build uses a part")]
 
@@ -27,7 +36,7 @@ mod real {
     pub(crate) use super::{cpu::*, membarrier::*};
     use std::ops::{Deref, DerefMut};
 
-    // Names of our own, since the ban in `clippy.toml` also covers re-exports.
+    // These are type aliases, because the ban in `clippy.toml` would also apply to re-exports.
     pub(crate) type AtomicBool = std::sync::atomic::AtomicBool;
     pub(crate) type AtomicI32 = std::sync::atomic::AtomicI32;
     pub(crate) type AtomicI64 = std::sync::atomic::AtomicI64;
@@ -39,7 +48,7 @@ mod real {
     pub(crate) type Mutex<T> = parking_lot::Mutex<T>;
     pub(crate) type Condvar = parking_lot::Condvar;
 
-    /// A held lock that ThreadSanitizer knows of.
+    /// A lock guard that reports locking and unlocking to ThreadSanitizer.
     pub(crate) struct MutexGuard<'a, T>(parking_lot::MutexGuard<'a, T>);
 
     impl<T> Deref for MutexGuard<'_, T> {
@@ -93,7 +102,7 @@ mod real {
         mutex.try_lock().map(track_guard)
     }
 
-    /// Sleeps until `condition` is notified or `deadline` has come; `None` is never. May return early.
+    /// Blocks until `condition` is notified or `deadline`, if there is one, has passed. It can also wake spuriously.
     pub(crate) fn wait<'a, T>(
         condition: &Condvar,
         mut guard: MutexGuard<'a, T>,
@@ -110,7 +119,7 @@ mod real {
 
     #[cfg(test)]
     thread_local! {
-        /// Lets a test play the clocks of its thread.
+        /// Overrides this thread's clocks, so that a test can simulate time.
         pub(crate) static SIMULATED_MILLISECONDS: std::cell::Cell<Option<u64>> = const { std::cell::Cell::new(None) };
         static SIMULATION_START: Instant = Instant::now();
     }
@@ -123,7 +132,7 @@ mod real {
         Instant::now()
     }
 
-    /// A clock that is cheap to read, and right to a few milliseconds.
+    /// Reads a coarse clock, which is cheap, and accurate to a few milliseconds.
     pub(crate) fn milliseconds() -> u32 {
         #[cfg(test)]
         if let Some(simulated) = SIMULATED_MILLISECONDS.get() {
@@ -132,12 +141,12 @@ mod real {
         system_milliseconds()
     }
 
-    /// The same clock, for state that all threads share, and that a test's simulated time must therefore not reach.
+    /// Like `milliseconds`, but ignores a test's simulated time, which must not affect state that all threads share.
     pub(crate) fn system_milliseconds() -> u32 {
         super::system::milliseconds()
     }
 
-    /// A number that no other running thread has.
+    /// Returns a number that no other running thread has.
     pub(crate) fn thread_number() -> super::ThreadNumber {
         thread_local! {
             static HERE: u8 = const { 0 };
@@ -146,8 +155,8 @@ mod real {
     }
 }
 
-/// Loom's versions. A thread of a model sets its own processor. Time stands still unless the model makes it run, and
-/// waiting never ends by itself.
+/// Loom's versions of the same items. Each thread of a model chooses its own CPU number. The clock advances only if the
+/// model sets `TICK`, and a wait never times out.
 #[cfg(loom)]
 mod real {
     use super::{Instant, Ordering};
@@ -223,7 +232,7 @@ mod real {
     }
 
     std::thread_local! {
-        /// How far each look at the clock moves it on.
+        /// How far the clock advances each time it is read.
         pub(crate) static TICK: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static NOW: Cell<Option<Instant>> = const { Cell::new(None) };
     }
@@ -323,23 +332,25 @@ macro_rules! process_wide {
 }
 pub(crate) use process_wide;
 
-/// Names a running thread.
+/// Identifies a running thread.
 pub(crate) type ThreadNumber = std::num::NonZeroUsize;
 
-/// For counts of references and bytes. They are the real ones under loom too, since the models would only take longer.
+/// An atomic count of references or bytes. This type and the next three remain the standard library's under loom,
+/// because modelling them would only make the models slower.
 pub(crate) type Tally = std::sync::atomic::AtomicUsize;
 
-/// The same with two halves, for two kinds of references.
+/// An atomic reference count whose two 32-bit halves count different kinds of references.
 pub(crate) type References = std::sync::atomic::AtomicU64;
 
-/// The same for a number that only decides when something is done.
+/// An atomic integer that only affects when something is done, and never the result.
 pub(crate) type Hint = std::sync::atomic::AtomicI32;
 pub(crate) type ShortHint = std::sync::atomic::AtomicU16;
 
-/// A value that is set once. It is the real one under loom too, so a model sets it before it starts its threads.
+/// A value that is set once. Loom does not model it, so a model must set it before starting its threads.
 pub(crate) type OnceLock<T> = std::sync::OnceLock<T>;
 
-/// Counts one reference less, and returns whether it was the last. What the others did with the object happens before that.
+/// Decrements a reference count, and returns whether that was the last reference. If so, all other threads' uses of the
+/// object happen before this call returns.
 #[inline]
 pub(crate) fn drop_reference(references: &Tally) -> bool {
     tsan::release(references);
@@ -350,7 +361,7 @@ pub(crate) fn drop_reference(references: &Tally) -> bool {
     is_last
 }
 
-/// A number that no earlier call has returned, from 1.
+/// Returns the next number of a process-wide sequence that starts at 1.
 pub(crate) fn next_number() -> u64 {
     static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)

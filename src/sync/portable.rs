@@ -1,9 +1,10 @@
-//! The functions of `linux.rs`, from Rust's standard library alone. Miri needs them too: it has no `sched_getcpu`.
+//! The functions of `linux.rs`, implemented with only the standard library. Miri uses them too, because it has no
+//! `sched_getcpu`.
 
 use super::{Instant, Ordering::Relaxed, Tally};
 use std::sync::LazyLock;
 
-/// Threads get the numbers of the processors in turn, and keep them.
+/// Assigns CPU numbers to threads round-robin. Each thread keeps its number, wherever it actually runs.
 pub(super) fn current_cpu() -> usize {
     static THREADS: Tally = Tally::new(0);
     thread_local! {

@@ -1,4 +1,4 @@
-//! Keeps the library's threads out of the way of the process's signals and forks.
+//! Keeps the library's threads from receiving the broker's signals, and detects forks.
 
 use super::{Ordering::Relaxed, Tally};
 

@@ -1,16 +1,17 @@
-//! Tells the ThreadSanitizer of a host how this library orders threads.
+//! Tells ThreadSanitizer how this library synchronizes threads, if the broker is built with that sanitizer.
 //!
 //! The library is not instrumented, so the sanitizer sees its allocations and callbacks, but not its locks and atomics.
 
 type Annotation = Option<unsafe extern "C" fn(address: *const ())>;
 
-/// A function of the sanitizer, if the process has it. Stable Rust has weak symbols only in assembly.
+/// Returns a function of the sanitizer, or `None` if the process does not have it. This uses assembly, because stable
+/// Rust has no other way to declare a weak symbol.
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"), not(any(test, miri))))]
 macro_rules! weak {
     ($name:literal) => {{
         let address: *const ();
-        // SAFETY: the instructions read an entry of the global offset table, which never changes. It is 0, or the address of
-        // a function that `<sanitizer/tsan_interface.h>` declares with this type.
+        // SAFETY: the instructions read an entry of the global offset table, which never changes. It is 0, or the
+        // address of a function that `<sanitizer/tsan_interface.h>` declares with this type.
         unsafe {
             #[cfg(target_arch = "x86_64")]
             std::arch::asm!(concat!(".weak ", $name, "\n mov {0}, qword ptr [rip + ", $name, "@GOTPCREL]"),
@@ -23,7 +24,7 @@ macro_rules! weak {
     }};
 }
 
-/// Our own tests are instrumented, and annotations would hide their faults.
+/// Annotations are disabled here. In particular, our own tests are instrumented, so annotations would hide their races.
 #[cfg(not(all(
     target_os = "linux",
     any(target_arch = "x86_64", target_arch = "aarch64"),
@@ -40,7 +41,8 @@ pub(crate) fn is_active() -> bool {
     weak!("__tsan_release").is_some()
 }
 
-/// What this thread has done happens before what a thread does after a later `acquire` of the same object.
+/// Tells the sanitizer that this thread's earlier accesses happen before those that follow any later `acquire` of the
+/// same object.
 #[inline(always)]
 pub(crate) fn release<T>(object: &T) {
     annotate(weak!("__tsan_release"), object);
@@ -54,7 +56,7 @@ pub(crate) fn acquire<T>(object: &T) {
 #[inline(always)]
 fn annotate<T>(annotation: Annotation, object: &T) {
     if let Some(annotation) = annotation {
-        // SAFETY: the sanitizer uses the address only as a name.
+        // SAFETY: the sanitizer uses the address only as an identifier, and never dereferences it.
         unsafe { annotation(std::ptr::from_ref(object).cast()) };
     }
 }
