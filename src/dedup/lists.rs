@@ -1,6 +1,6 @@
 //! Circular doubly linked lists of slot numbers, whose links live in the slots. No operation allocates.
 
-/// Stands for no slot.
+/// The sentinel for a missing slot.
 const NONE: u32 = u32::MAX;
 
 /// A slot can be in one list of each kind.
@@ -36,7 +36,7 @@ fn neighbours(slots: &mut impl Slots, kind: Kind, slot: u32) -> &mut (u32, u32) 
     &mut slots.links(slot).0[kind as usize]
 }
 
-/// The first slot of a list.
+/// A list, represented by the number of its first slot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct List(u32);
 

@@ -45,9 +45,18 @@
 // once, so they remain duplicates however long their wait is.
 //
 // # Invariants
-// 1. The history holds only the IDs of stored messages, so neither a snapshot nor a retry sees an unfinished write there.
+// 1. The history holds only the IDs of stored messages, so neither a snapshot nor a retry sees an unfinished write
+//    there.
 // 2. At most one publish with a given key is `Writing`, and every `Copy` is in the list of that write.
 // 3. Only `arrive` allocates for a publish, so a lack of memory cannot lose an answer.
+//
+// # Files
+// | File | Purpose |
+// |---|---|
+// | `publish.rs` | The handles and the answer that the broker receives |
+// | `open_publishes.rs`, `lists.rs` | The table of unanswered publishes, and its intrusive lists |
+// | `receipts.rs` | The stored format of IDs |
+// | `recovery.rs` | Loading receipts, and saving snapshots |
 
 mod lists;
 mod open_publishes;
@@ -68,12 +77,14 @@ use crate::sync::{self, Instant};
 use open_publishes::{State, Table};
 use std::time::Duration;
 
-/// Stands for a message without an ID.
+/// The key that represents a message without an ID.
 pub(crate) const NO_KEY: Key = [0; 16];
 
-/// The lower bound catches a window in the wrong unit, and the upper one is within the history's.
+/// The permitted windows. The lower bound catches a value in the wrong unit, and the upper one is within the history's
+/// maximum.
 const WINDOWS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_hours(400 * 24);
-/// Copies skip backpressure, so nothing else would bound them during a write outage.
+/// The maximum number of copies that wait for pending writes. Copies skip backpressure, so nothing else would bound
+/// them during a write outage.
 const MAX_COPIES: u64 = 1 << 20;
 /// A tick may use this fraction of the time since the previous one, up to `MAX_TICK_NS`.
 const TICK_SHARE: i64 = 32;
@@ -85,8 +96,8 @@ const IDS_PER_SLICE: usize = 512;
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Options {
     /// The most IDs that may be remembered or being written, or 0 for no limit. Further new IDs are
-    /// [refused](Outcome::Refused) until old ones expire, so this also limits the rate to `max_ids` per window. To pause
-    /// producers instead, delay the `begin_write` of messages that have an ID while [`Stats::room`] is 0.
+    /// [refused](Outcome::Refused) until old ones expire, so this also limits the rate to `max_ids` per window. To
+    /// pause producers instead, delay the `begin_write` of messages that have an ID while [`Stats::room`] is 0.
     pub max_ids: u64,
     /// Makes [`key_of`](Deduplicator::key_of) ignore the body, as Redis and NATS do. A retry is then recognized even if
     /// its body has changed, but a different message that reuses an ID is confirmed and dropped. Changing this option
@@ -135,7 +146,8 @@ pub struct Deduplicator<R> {
     /// The origin of the history's times.
     start: Instant,
     last_tick: i64,
-    /// Publishes with a lower serial number arrived before the latest `load` or `restore`, and so may have missed its IDs.
+    /// Publishes with a lower serial number arrived before the latest `load` or `restore`, and so may have missed its
+    /// IDs.
     first_serial_after_load: u64,
     duplicates: u64,
     refused: u64,
@@ -188,8 +200,8 @@ impl<R> Deduplicator<R> {
     /// queue. Leave out of `body` any header that changes in a retry, such as a timestamp.
     ///
     /// The result is the same in all versions. Starting with the secret, it applies [`key_from_bytes`] to the queue, to
-    /// the producer unless that is empty, to the ID, and to the body unless [`Options::id_alone`] is set. Each result is
-    /// the secret of the next step.
+    /// the producer unless that is empty, to the ID, and to the body unless [`Options::id_alone`] is set. Each result
+    /// is the secret of the next step.
     pub fn key_of(&self, queue: &[u8], producer: &[u8], id: &[u8], body: &[u8]) -> Option<Key> {
         if id.is_empty() {
             return None;
@@ -264,8 +276,8 @@ impl<R> Deduplicator<R> {
         Ok(())
     }
 
-    /// Rejects a [`Write`] that has failed, along with the copies that were waiting for it, or a [`Publish`] that you turn
-    /// down without a write. A retry is then accepted. If the publish already has an answer, that one stands.
+    /// Rejects a [`Write`] that has failed, along with the copies that were waiting for it, or a [`Publish`] that you
+    /// turn down without a write. A retry is then accepted. If the publish already has an answer, that one stands.
     ///
     /// Call it only if the message is certainly not in the store. A write that times out may still have committed, and
     /// the producer's retry would be stored as well, so repeat such a write idempotently instead.
@@ -282,8 +294,8 @@ impl<R> Deduplicator<R> {
         Ok(())
     }
 
-    /// Call it when a connection closes. All of its publishes whose answers you have not taken get [`Outcome::Closed`], so
-    /// you may reuse its number at once. Those answers are ready now, except that a pending write still has to be
+    /// Call it when a connection closes. All of its publishes whose answers you have not taken get [`Outcome::Closed`],
+    /// so you may reuse its number at once. Those answers are ready now, except that a pending write still has to be
     /// reported first.
     pub fn close(&mut self, connection: u64) {
         self.open.close(connection);

@@ -1,14 +1,14 @@
 //! The open publishes, from their arrival until the broker takes their answers.
 //!
-//! Each has a slot, which it keeps, so a handle is a slot number and a serial number. Two hash tables find the
-//! publishes of a key and of a connection. Both are chained through the slots, so that a publish never needs more memory
-//! once it has its slot. They use linear hashing, which adds or removes one bucket at a time, so that the publishes of a
-//! long write outage do not pause the broker. Splitting or merging a bucket does visit all of its slots, which
-//! can be many if they are on one connection, or are waiting copies of one message.
+//! Each publish keeps one slot throughout, so a handle is a slot number and a serial number. Two hash tables find the
+//! publishes of a key and of a connection. Both are chained through the slots, so that a publish never needs more
+//! memory once it has its slot. They use linear hashing, which adds or removes one bucket at a time, so that the
+//! publishes of a long write outage do not pause the broker. Splitting or merging a bucket does visit all of its slots,
+//! which can be many if they are on one connection, or are waiting copies of one message.
 //!
 //! # Invariants
-//! 1. A `Waiting` or `Writing` slot with a key is in its key's bucket. A `Writing` one precedes all others with its key,
-//!    so a search for a write ends at the first match, however many copies are waiting.
+//! 1. A `Waiting` or `Writing` slot with a key is in its key's bucket. A `Writing` one precedes all others with its
+//!    key, so a search for a write ends at the first match, however many copies are waiting.
 //! 2. An open slot is in its connection's bucket until that connection is closed.
 //! 3. A slot that is not `Waiting` is in the list for its state: `writes`, `answers`, or its original's `copies`.
 
@@ -18,9 +18,9 @@ use crate::error::{Error, Result};
 use crate::history::{Element, Key, KeyHash, Slab};
 use crate::memory::Heap;
 
-/// The most slots, and the most buckets.
+/// The maximum number of slots, and also of buckets.
 const MAX_ELEMENTS: u32 = 1 << 31;
-/// Most keys then have a bucket to themselves, which saves more time than the buckets cost.
+/// With this many buckets per slot, most keys have a bucket to themselves, which saves more time than the buckets cost.
 const BUCKETS_PER_SLOT: u64 = 4;
 /// This many buckets are enough for a typical batch of writes, so they are kept for the next one.
 const KEPT_BUCKETS: u64 = 16_384;
@@ -99,13 +99,14 @@ impl Element for Bucket {
 
 pub(super) struct Table<R> {
     slots: SlotSlab<R>,
-    /// They are added and removed only at the end, so their numbers are those below `bucket_count`, which is at least 1.
+    /// Buckets are added and removed only at the end, so their numbers are those below `bucket_count`, which is at
+    /// least 1.
     buckets: Slab<Bucket, 256>,
     bucket_count: u32,
-    /// One less than that count rounded up to a power of two.
+    /// `bucket_count` rounded up to a power of two, minus 1.
     mask: u32,
     hash: KeyHash,
-    /// The oldest comes first in both.
+    /// The pending writes, and the answers that the broker has not taken yet. Both lists have the oldest first.
     writes: List,
     answers: List,
     /// The serial numbers that have been issued. The start is random, so other tables' handles are outside this range.

@@ -1,4 +1,5 @@
-//! What a broker holds at each stage of a publish. Neither handle can be cloned, so each stage happens at most once.
+//! The handles that a broker holds at each stage of a publish, and the answer. Neither handle can be cloned, so each
+//! stage happens at most once.
 
 use super::NO_KEY;
 use crate::history::Key;
@@ -23,8 +24,8 @@ impl Publish {
     }
 }
 
-/// The duty to store one message. End it with [`stored`](super::Deduplicator::stored) or
-/// [`reject`](super::Deduplicator::reject). It may travel to your writer's thread, which can make its
+/// A message that your broker has to store. Report the outcome with [`stored`](super::Deduplicator::stored) or
+/// [`reject`](super::Deduplicator::reject). You may send it to your writer thread, which can make its
 /// [`receipt`](super::receipt).
 #[derive(Debug)]
 #[must_use = "pass it to stored or reject, or its producer never gets an answer"]
@@ -51,7 +52,7 @@ impl From<Write> for Publish {
     }
 }
 
-/// The end of one publish.
+/// The final result of one publish.
 #[derive(Debug)]
 pub struct Answer<R> {
     /// What you passed to [`arrive`](super::Deduplicator::arrive).

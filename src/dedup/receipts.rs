@@ -16,7 +16,8 @@ const KEY_BYTES: usize = size_of::<Key>();
 const KEY_AND_VALUE_BYTES: usize = KEY_BYTES + size_of::<u64>();
 
 /// Returns the receipt for the writes of one transaction. Commit it in that same transaction, keep it for at least the
-/// window, and pass it to [`load`](super::Deduplicator::load) after a restart or at a replica. Any thread may call this.
+/// window, and pass it to [`load`](super::Deduplicator::load) after a restart or at a replica. Any thread may call
+/// this.
 ///
 /// A receipt has 32 bytes, and 16 more for each message with an ID, or 24 if any has a value. It is empty if no message
 /// has an ID. It records the present time, from which the window counts after a restart, so make a new one whenever you
@@ -31,7 +32,7 @@ pub fn receipt<'a>(writes: impl IntoIterator<Item = &'a Write, IntoIter: Clone>)
     Ok(bytes)
 }
 
-/// Where a receipt goes.
+/// The destination to which a receipt is written.
 pub(crate) trait Sink {
     /// Announces the size of a receipt before any of it is written.
     fn prepare(&mut self, size: usize) -> Result<()>;
@@ -160,7 +161,8 @@ pub(super) fn decode<'a>(
     Ok(Receipt { time: i64::from_le_bytes(time), ids })
 }
 
-/// Identifies a secret without revealing it. With a lost secret, no retry would match, and nothing else would show that.
+/// Identifies a secret without revealing it. With a lost secret, no retry would match, and nothing else would show
+/// that.
 pub(super) fn fingerprint(secret: &Key) -> u64 {
     u128::from_le_bytes(key_from_bytes(b"queuecore receipt", secret)) as u64
 }

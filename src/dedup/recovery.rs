@@ -18,17 +18,18 @@ pub struct Position {
     pub(crate) last: history::Position,
     /// How many more IDs to save at most. It is set by the first call, so that a snapshot also ends under traffic.
     pub(crate) remaining: u64,
-    /// The history's count when `remaining` was set. A renewed ID moves behind newer ones, so `remaining` is then set again.
+    /// The value of `History::renewals` when `remaining` was set. A renewed ID moves behind newer ones, so `remaining`
+    /// is recomputed if that value has changed.
     pub(crate) renewals: u64,
 }
 
 impl<R> Deduplicator<R> {
-    /// Remembers the IDs in one or more concatenated receipts for the rest of their windows, and returns how many of them
-    /// have not expired. Call it at startup before you accept messages, and at a replica whenever it has stored some.
-    /// Loading an ID twice is harmless, and `max_ids` does not apply.
+    /// Remembers the IDs in one or more concatenated receipts for the rest of their windows, and returns how many of
+    /// them have not expired. Call it at startup before you accept messages, and at a replica whenever it has stored
+    /// some. Loading an ID twice is harmless, and `max_ids` does not apply.
     ///
-    /// Pass receipts oldest first, and many at a time if you can. One that is dated in the future, because the wall clock
-    /// has been set back, counts as made with the next one in this call that is not, or else now.
+    /// Pass receipts oldest first, and many at a time if you can. One that is dated in the future, because the wall
+    /// clock has been set back, counts as made with the next one in this call that is not, or else now.
     ///
     /// # Errors
     /// [`Error::BadReceipt`] if any is corrupt, cut short or made with another secret. Nothing has been loaded then.
@@ -63,11 +64,11 @@ impl<R> Deduplicator<R> {
     }
 
     /// Remembers keys that you have saved in a format of your own, or as the records of a
-    /// [`History`](crate::history::History), and returns how many of them have not expired. New programs use receipts and
-    /// [`load`](Self::load) instead.
+    /// [`History`](crate::history::History), and returns how many of them have not expired. New programs use receipts
+    /// and [`load`](Self::load) instead.
     ///
-    /// Pass the records oldest first. Each `inserted_at` is in nanoseconds since 1970, and a time in the future counts as
-    /// the present. Records with an `entry` are skipped, because their writes may not have finished, so clear it
+    /// Pass the records oldest first. Each `inserted_at` is in nanoseconds since 1970, and a time in the future counts
+    /// as the present. Records with an `entry` are skipped, because their writes may not have finished, so clear it
     /// where you know that the message is stored.
     ///
     /// # Errors
@@ -78,7 +79,8 @@ impl<R> Deduplicator<R> {
         })
     }
 
-    /// `restore` for any type of record. `fields` returns its key, value and time, and whether it was live.
+    /// Implements `restore` for any type of record. `fields` returns a record's key, value and time, and whether it was
+    /// live.
     pub(crate) fn restore_from<T>(
         &mut self,
         records: &[T],
@@ -98,8 +100,8 @@ impl<R> Deduplicator<R> {
     }
 
     /// Returns the next receipt of a snapshot, for a new replica or to compact a log of receipts, or `None` at the end.
-    /// Other calls may come in between. The snapshot has the IDs of all messages that were stored before the first call,
-    /// and never one whose write is unfinished.
+    /// Other calls may come in between. The snapshot has the IDs of all messages that were stored before the first
+    /// call, and never one whose write is unfinished.
     ///
     /// # Errors
     /// [`Error::NoMemory`], which leaves the position unchanged.

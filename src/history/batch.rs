@@ -1,18 +1,20 @@
-//! Batches: the same as single calls in a row, but their cache misses overlap.
+//! Batch calls and prefetching. A batch has the same effect as a series of single calls, but their cache misses
+//! overlap.
 
 use super::log::RecordData;
 use super::{Entry, History, Key, Lookup, Presence, Record};
 use crate::error::Result;
 
-/// Buckets are prefetched this many keys ahead: about as many misses as a processor core handles at once.
+/// How many keys ahead a batch prefetches buckets. This is about the number of cache misses that a core can have
+/// outstanding.
 const PREFETCH_DISTANCE: usize = 16;
 
 impl History {
-    /// Inserts messages in order, as [`insert`](Self::insert) does with `inserted_at = now`, up to the first
-    /// error. `done` gets the results. An empty `values` means 0 for all.
+    /// Calls [`insert`](Self::insert) for each key in order, with `inserted_at = now`, and stops at the first error.
+    /// `done` receives each result. If `values` is empty, all values are 0.
     ///
     /// # Errors
-    /// As for `insert`. The messages before have been inserted.
+    /// As for `insert`. The messages before the failed one have been inserted.
     pub fn insert_batch(
         &mut self,
         keys: &[Key],
@@ -37,12 +39,13 @@ impl History {
     }
 
     /// Remembers the keys of records from [`scan`](Self::scan) for the rest of their windows, after a restart.
-    /// `old_now` is the present on the clock of the records: the time of the scan, plus what has passed since.
+    /// `old_now` is the current time on the clock that the records used: the time of the scan, plus the time that has
+    /// passed since.
     ///
     /// Records of live messages become remembered too, so leave out those whose writes were unfinished.
-    /// [`readmit`](Self::readmit) makes the others live again. Expired records are skipped. A key that is live here
-    /// stays so, and one that is remembered keeps the later window. At `max_remembered`, the records of live messages
-    /// are forgotten first.
+    /// [`readmit`](Self::readmit) makes the others live again. Expired records are skipped. A key that is already live
+    /// stays live, and one that is already remembered keeps the later of its two windows. At `max_remembered`, the
+    /// records of live messages are forgotten first.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options, Presence, Record}};
@@ -65,7 +68,8 @@ impl History {
         )
     }
 
-    /// `restore` for any type of record. `fields` returns its key, value and time, and whether it was live.
+    /// Implements `restore` for any type of record. `fields` returns a record's key, value and time, and whether it was
+    /// live.
     pub(crate) fn restore_from<T>(
         &mut self,
         records: &[T],
@@ -94,7 +98,8 @@ impl History {
         )
     }
 
-    /// One more key is restored: removes one if that is too many.
+    /// Enforces `max_remembered` after a key has been restored, by first removing the keys of messages that were live.
+    /// `of_live_message` is the new key's entry if it is one of those.
     fn limit_restored(&mut self, of_live_message: Option<Entry>) {
         if let Some(entry) = of_live_message
             && self.restored_live.len() as u64 <= self.max_remembered
@@ -133,7 +138,7 @@ impl History {
         Ok(())
     }
 
-    /// Starts to load the cache line that an insertion or a lookup of this key needs. It changes no result.
+    /// Prefetches the cache line that an insertion or a lookup of this key will read. It does not affect any result.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options}};
@@ -146,14 +151,15 @@ impl History {
     #[inline]
     pub fn prefetch(&mut self, key: &Key) {
         self.hash_and_prefetch(key);
-        // An insertion prefetches a bucket for the cleanup while it waits for its own. Now it will not wait.
-        // But a prefetch takes time to find its page, and several in a row share that time.
+        // An insertion normally prefetches a bucket for the cleanup while it waits for its own bucket. After this call,
+        // it has no such wait in which to hide the address translation that a prefetch needs. So prefetch several of
+        // the cleanup's buckets here, where their translations overlap.
         self.log.look_ahead(PREFETCH_DISTANCE as u32 / 2, |key| {
             self.index.prefetch(self.index.home(self.hash.of(key)))
         });
     }
 
-    /// `prefetch` for a lookup, which does no cleanup.
+    /// Like `prefetch`, for a lookup, which does no cleanup.
     #[inline(always)]
     pub(crate) fn prefetch_bucket(&self, key: &Key) {
         self.hash_and_prefetch(key);
@@ -166,11 +172,11 @@ impl History {
         hash
     }
 
-    /// Erases messages in order, as [`erase`](Self::erase) does, up to the first error. Counts them in
-    /// `done`.
+    /// Calls [`erase`](Self::erase) for each entry in order, and stops at the first error. It increments `done` for
+    /// each erased message.
     ///
     /// # Errors
-    /// As for `erase`. The messages before have been erased.
+    /// As for `erase`. The messages before the failed one have been erased.
     pub fn erase_batch(&mut self, entries: &[Entry], done: &mut usize) -> Result<()> {
         for entry in entries {
             self.erase(*entry)?;

@@ -1,26 +1,29 @@
-//! How expired keys leave: a few with every insertion, and the rest by `gc`. And `clear`.
+//! Removes expired keys, and implements `clear`. Every insertion removes a few expired keys, and `gc` removes the rest.
 
 use super::History;
 use super::index::Index;
 use super::log::LATEST;
 use allocator_api2::vec::Vec;
 
-/// An insertion removes up to this many expired keys. One would keep pace.
+/// An insertion removes up to this many expired keys. One would keep pace with the insertions, and the others catch up
+/// after a burst.
 const PER_INSERT: usize = 4;
-/// One more step of the cleanup and the rest of an insertion move fewer entries than this.
+/// An insertion removes a further expired key only if it may still move this many records and index items. That covers
+/// the removal itself, and the work that the insertion has to do after its cleanup.
 const MAX_REMAINING_MOVES: u32 = 224;
-/// `clear` removes up to this many keys one by one, and keeps their memory for the next ones.
+/// If the history has at most this many keys, `clear` removes them one by one, and keeps their memory for reuse.
 const MAX_CLEARED_IN_PLACE: u32 = 256;
-/// Otherwise it frees up to this many bytes and blocks at once. Later calls free the rest.
+/// In a larger history, `clear` stops once it has freed this many bytes, or `ALLOCATIONS_AT_ONCE` chunks and segments.
+/// Later calls free the rest.
 const BYTES_AT_ONCE: u64 = 1 << 20;
 const ALLOCATIONS_AT_ONCE: usize = 1024;
-/// `gc` frees a block of the rest for this many records that it may visit.
+/// `gc` frees one of the chunks or segments that `clear` has left for every this many records that it may visit.
 const VISITS_PER_FREE: usize = 8;
 
 /// The result of [`History::gc`].
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Cleaned {
-    /// Keys that were removed.
+    /// The number of keys that the call has removed.
     pub removed: usize,
     /// Whether another call would remove more keys, or free more memory.
     pub more: bool,
@@ -28,9 +31,9 @@ pub struct Cleaned {
 
 impl History {
     /// Visits up to `max` old records, and removes expired keys. Call it from a timer on every history, because
-    /// occasional inserts remove too few keys after a burst. Repeat the call until [`more`](Cleaned::more) is false or a
-    /// few milliseconds have passed, since one call per tick falls behind too. If no message has arrived since the last
-    /// call, or for a window, it also frees the memory that is kept for the next burst.
+    /// occasional inserts remove too few keys after a burst. Repeat the call until [`more`](Cleaned::more) is false or
+    /// a few milliseconds have passed, since one call per tick falls behind too. If no message has arrived since the
+    /// last call, or for a window, it also frees the memory that is kept for the next burst.
     pub fn gc(&mut self, now: i64, max: usize) -> Cleaned {
         let (deadline, end) = (self.deadline(now), self.log.end_marker());
         let is_idle =
@@ -38,9 +41,9 @@ impl History {
         self.set_time(now);
         let (mut removed, mut is_shrinking) = (0, is_idle);
         for _ in 0..max {
-            // Each record counts as a call, as far as the number of moved entries is limited.
+            // The limit on moves applies to each visited record separately, as if it were a call of its own.
             self.moves.restart();
-            // Hosts rely on old live messages counting toward `max`, as they do in BlazingMQ's map.
+            // Brokers rely on old live messages counting toward `max`, as they do in BlazingMQ's map.
             if self.log.visit_live(deadline) {
                 continue;
             }
@@ -64,7 +67,7 @@ impl History {
         Cleaned { removed, more }
     }
 
-    /// An insertion's share of the cleanup.
+    /// Does an insertion's share of the cleanup.
     #[inline(always)]
     pub(super) fn clean(&mut self, now: i64) {
         self.set_time(now);
@@ -89,7 +92,7 @@ impl History {
         }
     }
 
-    /// The deadline for `remove_expired`, if a key has expired.
+    /// Returns the deadline to pass to `remove_expired`, or `None` if no key has expired.
     fn next_expired(&mut self, now: i64) -> Option<i64> {
         Some(self.deadline(now)).filter(|deadline| self.log.has_expired(*deadline)).or_else(|| {
             let first = self.after_wrap.contains(&now).then(|| self.log.seek_first_remembered())?;
@@ -99,14 +102,16 @@ impl History {
 
     #[inline(always)]
     fn set_time(&mut self, now: i64) {
-        // The keys of a chunk leave in order. New ones must not wait behind one from the far future.
+        // Cleanup removes the keys of a chunk in order. So if the clock has jumped back by more than a window, start a
+        // new chunk, or new keys would wait behind one whose time is far in the future.
         if now < self.latest {
             std::hint::cold_path();
             if self.window > 0 && now < self.deadline(self.latest) {
                 self.log.seal_tail();
             }
             if self.horizon(now) < self.latest {
-                // Only after a window on the new clock, so that one wrong time forgets nothing.
+                // Remove the old clock's keys only once the new clock has run for a window, so that a single wrong time
+                // does not cause any key to be forgotten.
                 self.after_wrap = now + self.window..self.after_wrap.end.max(self.latest);
             }
         }
@@ -128,7 +133,7 @@ impl History {
         }
     }
 
-    /// One more key is remembered: removes the oldest if that is one too many.
+    /// Enforces `max_remembered` after a key has become remembered, by removing the oldest one if necessary.
     #[inline(always)]
     pub(super) fn limit_remembered(&mut self) {
         if self.remembered() > self.max_remembered {
@@ -163,7 +168,7 @@ impl History {
     fn replace_log_and_index(&mut self) {
         let log = self.log.take();
         let index = std::mem::replace(&mut self.index, Index::new(&self.heap));
-        // Without memory for the list, all is freed now.
+        // If the list cannot grow, the old log and index are dropped here, which frees all their memory at once.
         if self.cleared.try_reserve(1).is_ok() {
             self.cleared.push((log, index));
         }
@@ -175,7 +180,7 @@ impl History {
         }
     }
 
-    /// Frees a block that `clear` has left. Returns whether there is more.
+    /// Frees one chunk or segment that `clear` has left, and returns whether more remain.
     fn free_cleared(&mut self) -> bool {
         let Some((log, index)) = self.cleared.last_mut() else { return false };
         if !log.free_some() && !index.free_some() {

@@ -1,22 +1,23 @@
-//! The hash that leads from a key to its bucket.
+//! The hash function that maps a key to its bucket.
 
 use super::Key;
 use foldhash::SharedSeed;
 use foldhash::quality::FoldHasher;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// foldhash with seeds of its own. No list of keys collides for all seeds, but it is not cryptographic.
+/// foldhash with separate seeds for each table. No set of keys collides for all seeds, but the hash is not
+/// cryptographic.
 #[repr(C)]
 pub(crate) struct KeyHash(u64, SharedSeed);
 
 impl KeyHash {
-    /// With 0, the seeds are random.
+    /// Creates a hash function from `seed`, or from random seeds if that is 0.
     pub(crate) fn new(seed: u64) -> KeyHash {
         if seed != 0 {
             return KeyHash(seed, SharedSeed::global_fixed().clone());
         }
-        // foldhash's own seeds are made of addresses and the time. Those of `std` are from the kernel, but
-        // the children of a `fork` inherit them.
+        // foldhash derives its own seeds from addresses and the time. Those of `std` come from the kernel, but the
+        // children of a `fork` inherit them, so mix in the process ID.
         let (state, process) = (RandomState::new(), std::process::id());
         KeyHash(state.hash_one((process, 0)), SharedSeed::from_u64(state.hash_one((process, 1))))
     }

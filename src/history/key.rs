@@ -1,10 +1,10 @@
-//! Keys from message IDs of any length. Hosts store them, so the result must never change.
+//! Derives keys from message IDs of any length. Brokers store these keys, so the result must never change.
 
 use super::Key;
 use siphasher::sip128::SipHasher24;
 
 /// Makes a key from an ID of any length: its SipHash-2-4 with 128 bits, in the byte order of the reference
-/// implementation. The result is the same in all versions and on all processors.
+/// implementation. The result is the same in all versions and on all CPU architectures.
 ///
 /// `secret` is 16 random bytes that clients never see, so that they cannot find two IDs with one key. Keep it
 /// as long as the keys.

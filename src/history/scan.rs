@@ -1,19 +1,20 @@
-//! Records: of one live message, or of all messages in order, for a restart, a replica or a purge.
+//! Reads the record of one live message, or iterates over all records for a restart, a replica or a purge.
 
 use super::{Entry, History, Key, not_found};
 use crate::error::Result;
 
-/// A message, live or remembered.
+/// A copy of what the history stores for a live or remembered message.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Record {
-    /// Its identifier.
+    /// The message's key.
     pub key: Key,
-    /// The caller's value; 0 if the message is remembered, except after [`History::with_remembered_values`].
+    /// The value that you have inserted. For a remembered message it is 0, unless the history was created by
+    /// [`History::with_remembered_values`].
     pub value: u64,
-    /// When the window started. Up to a millionth of the window later than what the caller has passed;
-    /// more if the window had already ended then.
+    /// The time at which the window started. It can be up to a millionth of the window later than the time that you
+    /// passed, or more if the window had already ended by then.
     pub inserted_at: i64,
-    /// `None` if the message is remembered.
+    /// The entry of a live message, or `None` if the message is remembered.
     pub entry: Option<Entry>,
 }
 
@@ -22,32 +23,34 @@ pub struct Record {
 pub struct Position(pub Option<Entry>);
 
 impl History {
-    /// Returns a live message.
+    /// Returns the record of a live message.
     ///
     /// # Errors
-    /// [`Error::NotFound`](crate::Error::NotFound) if it is not live.
+    /// [`Error::NotFound`](crate::Error::NotFound) if the entry is not live.
     pub fn get(&self, entry: Entry) -> Result<Record> {
         let record = if self.log.is_live(entry) { self.record(entry) } else { None };
         record.ok_or_else(|| not_found(entry))
     }
 
-    /// Returns the message after a position, and moves the position to it; `None` at the end. All messages
-    /// come in the order of insertion, live and remembered. Other calls may come in between: messages that
-    /// are there all the time are returned, once.
+    /// Returns the next record after `position` and advances the position, or returns `None` at the end. A scan returns
+    /// both live and remembered messages, in insertion order. You may make other calls during a scan, and each message
+    /// that exists throughout it is returned exactly once.
     ///
-    /// New messages come too, so under traffic the end may never be reached. To end a snapshot, add `live` and `remembered`
-    /// of [`stats`](Self::stats) before the first call, and stop after so many records: all that were there then come first.
-    /// Do not call `readmit` or `restore` meanwhile, since they can move a remembered key to the end.
+    /// A scan also returns messages that are inserted meanwhile, so under traffic it may never reach the end. For a
+    /// snapshot, add up `live` and `remembered` of [`stats`](Self::stats) before the first call, and stop after that
+    /// many records, because all messages that existed then come first. Do not call `readmit` or `restore` meanwhile,
+    /// since they can move a remembered key to the end.
     ///
-    /// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that was
-    /// never stored counts as a duplicate there. If you erase keys at the commit, those are the records with an `entry`.
+    /// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that
+    /// was never stored counts as a duplicate there. If you erase keys at the commit, those are the records with an
+    /// `entry`.
     pub fn scan(&self, position: &mut Position) -> Option<Record> {
         let next = self.log.next_record(position.0)?;
         position.0 = Some(next);
         self.record(next)
     }
 
-    /// All messages in the order of insertion, live and remembered.
+    /// Returns an iterator over the records that [`scan`](Self::scan) would return.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options}};
@@ -62,8 +65,9 @@ impl History {
         std::iter::from_fn(move || self.scan(&mut position))
     }
 
-    /// Erases the oldest live message, as [`erase`](Self::erase) does, and returns it; `None` at the end. Other
-    /// calls may come in between: messages that were inserted after the first call with this position stay.
+    /// Erases the oldest live message, as [`erase`](Self::erase) does, and returns its record, or `None` once the purge
+    /// is complete. You may make other calls during a purge. Messages that are inserted after the first call with this
+    /// position are not erased.
     ///
     /// ```
     /// # use queuecore::{Heap, history::{History, Options, Position}};

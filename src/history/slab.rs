@@ -1,7 +1,9 @@
-//! Elements with numbers, in segments that are freed when they are empty. Free numbers are used again.
+//! A slab, which stores elements under reusable numbers. It allocates them in segments, and frees a segment when it
+//! becomes empty.
 //!
-//! A segment is larger than all the rest of a small history. So a pool begins with a short list, and moves that into
-//! its first segment when it is full. An element gets the same number either way: the lowest free one.
+//! One segment would be larger than all the rest of a small history. A slab therefore starts with a short array, and
+//! moves its elements into the first segment when that array is full. In both forms, a new element gets the lowest free
+//! number.
 
 use crate::error::{Error, Result};
 use crate::memory::{Heap, reserve};
@@ -11,9 +13,9 @@ use std::ops::{Index, IndexMut};
 
 /// The end of the list of segments with free numbers.
 const END: u32 = u32::MAX;
-/// A pool without segments has room for this many elements at first.
+/// The initial capacity of the short array.
 const MIN_FEW: u32 = 2;
-/// The most elements of a pool without segments.
+/// The maximum capacity of the short array.
 const MAX_FEW: u32 = u8::BITS;
 
 #[inline(always)]
@@ -23,27 +25,27 @@ fn count_step() {
 }
 
 pub(crate) trait Element: Sized {
-    /// What a free number stands for.
+    /// Returns the placeholder that is stored under a free number.
     fn free() -> Self;
 }
 
-/// A segment has `N` elements: 16, 32 or 256.
+/// A slab whose segments have `N` elements each. `N` must be 16, 32 or 256.
 pub(crate) struct Slab<T, const N: usize> {
     segments: Vec<Segment<T, N>, Heap>,
     /// The first segment with a free number.
     first_free: u32,
     len: u32,
-    /// An empty segment, so that an element that comes and goes allocates nothing.
+    /// A spare segment, so that repeatedly adding and removing one element does not allocate.
     spare: Option<Box<Elements<T, N>, Heap>>,
-    /// The elements while there is no segment. Empty otherwise.
+    /// The short array, which holds the elements until the first segment is allocated, and is empty afterwards.
     few: Vec<T, Heap>,
     /// One bit per number in use in `few`.
     few_used: u8,
 }
 
-/// Two words, since a large history has many of them.
+/// An item of the segment table. It is kept to 16 bytes, because a large history has many segments.
 enum Segment<T, const N: usize> {
-    /// All numbers are free, and there is no memory for them.
+    /// All numbers of this segment are free, and it has no allocation.
     Empty {
         next_free: u32,
     },
@@ -65,7 +67,8 @@ impl<T: Element, const N: usize> Slab<T, N> {
         Slab { segments: Vec::new_in(heap), first_free: END, len: 0, spare: None, few, few_used: 0 }
     }
 
-    /// The element with a number that is or was in use. `None` if its segment has no memory.
+    /// Returns the element with this number, or a placeholder if the number is free. Returns `None` if no memory is
+    /// allocated for the number.
     #[inline(always)]
     pub(crate) fn get(&self, number: u32) -> Option<&T> {
         count_step();
@@ -103,6 +106,7 @@ impl<T: Element, const N: usize> Slab<T, N> {
         if self.first_free == END {
             let number = self.segments.len() as u32;
             if (number + 1) * N as u32 > limit {
+                // To the broker, this error describes the limit on the chunks of a log.
                 return Err(Error::Full { limit: "the maximum number of ID blocks", value: limit.into() });
             }
             reserve(&mut self.segments, 1)?;
@@ -141,7 +145,7 @@ impl<T: Element, const N: usize> Slab<T, N> {
         Ok(number)
     }
 
-    /// Makes the first segment from `few`. Without memory, the elements stay where they are.
+    /// Moves the elements of `few` into the first segment. If the allocation fails, they stay where they are.
     #[cold]
     fn move_few_to_segment(&mut self) -> Result<()> {
         reserve(&mut self.segments, 1)?;
@@ -154,7 +158,7 @@ impl<T: Element, const N: usize> Slab<T, N> {
         Ok(())
     }
 
-    /// Not inlined, since it takes much of the stack.
+    /// This is not inlined, because it builds the segment in a large stack frame.
     #[inline(never)]
     fn new_segment(&self) -> Result<Box<Elements<T, N>, Heap>> {
         let elements =
@@ -162,7 +166,7 @@ impl<T: Element, const N: usize> Slab<T, N> {
         Box::try_new_in(elements, self.segments.allocator().clone()).map_err(|_| Error::NoMemory)
     }
 
-    /// Takes an element out. Its number can be used again.
+    /// Removes and returns an element, whose number can then be reused.
     pub(crate) fn remove(&mut self, number: u32) -> T {
         if let Some(element) = self.few.get_mut(number as usize) {
             self.few_used &= !(1 << number);
@@ -228,7 +232,7 @@ mod tests {
         }
     }
 
-    /// Handles contain these numbers.
+    /// The numbering matters, because the broker's handles contain these numbers.
     #[test]
     fn the_lowest_free_number_is_next_with_and_without_a_segment() {
         for len in 3..32 {

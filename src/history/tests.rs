@@ -1,5 +1,5 @@
-//! Random mixes of all calls. No call takes many steps or frees much memory, memory follows the number of
-//! keys, and exactly the right keys leave.
+//! Runs random mixes of all calls. The tests check that no call takes many steps or frees much memory, that memory use
+//! follows the number of keys, and that exactly the right keys are removed.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use super::{Entry, History, Key, Lookup, NO_TIME, Options, Position, Presence, Record};
@@ -16,7 +16,7 @@ thread_local! {
 /// Enough for a few passes through the tree.
 const MAX_STEPS: u64 = 1000;
 const MAX_BYTES_PER_KEY: u64 = 500;
-/// The tail, a thin chunk, and what is kept for the next burst.
+/// Allows for the tail, a thin chunk, and the memory that is kept for the next burst.
 const MAX_SPARE_BYTES: u64 = 320 << 10;
 
 /// Runs a call, and checks the work that it does.
@@ -33,10 +33,10 @@ struct Test {
     history: History,
     random: Random<'static>,
     now: i64,
-    /// Counts the calls. It is the value of a message, so values tell the order of insertion.
+    /// The number of calls so far. Each message gets it as its value, so the values show the insertion order.
     calls: u64,
     live: BTreeMap<u64, Record>,
-    /// All that were not forgotten. Expired ones may have left the history.
+    /// All records that were not forgotten. The history may already have removed the expired ones.
     known: HashMap<Key, Record>,
     stale: Option<Entry>,
 }
@@ -59,7 +59,7 @@ impl Test {
         self.known.insert(key, record);
     }
 
-    /// Ends the first live message from a value on.
+    /// Erases or forgets the first live message whose value is at least `from`.
     fn end(&mut self, from: u64, is_forget: bool) {
         let Some((&value, &record)) = self.live.range(from..).next() else { return };
         let end = if is_forget { History::forget } else { History::erase };
@@ -72,7 +72,7 @@ impl Test {
         self.stale = record.entry;
     }
 
-    /// One pattern of use, long enough to leave a backlog that is old, or sparse, or gone.
+    /// Runs one workload for long enough to leave a backlog that is old, sparse or empty.
     fn phase(&mut self, is_sparse: bool) {
         let mut per_mille = || [0, 2, 70, 500, 930, 998, 1000][self.random.below(7) as usize];
         let [inserts, ends, forgets, readmits] =
@@ -105,7 +105,7 @@ impl Test {
         }
     }
 
-    /// After a full cleanup, a scan returns all that has not expired, in order, and nothing else.
+    /// Checks that after a full cleanup, a scan returns exactly the unexpired records, in order.
     fn compare(&mut self) {
         while bounded(&mut self.history, |history| history.gc(self.now, 2)).more {}
         let (history, mut position) = (&mut self.history, Position::default());
@@ -149,7 +149,7 @@ fn work_and_memory_are_bounded_in_every_mix() {
         let (random, live, known) = (Random::new(seed), BTreeMap::new(), HashMap::new());
         let mut test = Test { history, random, now: 0, calls: 0, live, known, stale: None };
         for phase in 0..25 {
-            // The sparse backlog comes first: beside many other keys, its memory would not show.
+            // Build the sparse backlog first, because many other keys would hide its memory use.
             test.phase(phase < 5);
             match test.random.below(20) {
                 0 => test.purge(),

@@ -1,5 +1,5 @@
-//! One cache line of the index: twelve entries of a tag and a record number, and a link to an overflow
-//! bucket.
+//! A bucket, which is one cache line of the index. It has twelve *lanes*, each of which can hold an *item*: a tag and a
+//! record number. A link leads to its overflow bucket, if it has one.
 //!
 //! ```text
 //!  byte 0           12      16                                              64
@@ -8,10 +8,10 @@
 //!       +-----------+-------+-----------------------------------------------+
 //! ```
 //!
-//! A tag is 8 bits of the key's hash, or 0 where the lane is empty. A lookup compares all tags at once, and
-//! reads a key only where the tag is equal: by chance, that is one time in 255.
+//! A tag is 8 bits of the key's hash, or 0 if the lane is empty. A lookup compares all tags at once, and reads a key
+//! only where the tag matches. The tag of another key matches one time in 255.
 
-/// Entries in a bucket.
+/// The number of items that fit into a bucket.
 pub(super) const LANES: usize = 12;
 const ALL_LANES: u32 = (1 << LANES) - 1;
 const EMPTY_TAG: u8 = 0;
@@ -30,7 +30,7 @@ impl Bucket {
     pub(super) const EMPTY: Bucket =
         Bucket { tags: [EMPTY_TAG; LANES], link: Link::NONE, records: [0; LANES] };
 
-    /// The lanes with this tag.
+    /// Returns the lanes that have this tag.
     #[inline(always)]
     pub(super) fn matches(&self, tag: u8) -> Lanes {
         Lanes(equal_bytes(self, tag) & ALL_LANES)
@@ -48,13 +48,13 @@ impl Bucket {
         None
     }
 
-    /// An empty lane.
+    /// Returns an empty lane, or `None` if the bucket is full.
     #[inline(always)]
     pub(super) fn empty_lane(&self) -> Option<usize> {
         self.matches(EMPTY_TAG).next()
     }
 
-    /// The lanes in use.
+    /// Returns the lanes that hold an item.
     #[inline(always)]
     pub(super) fn items(&self) -> Lanes {
         Lanes(!self.matches(EMPTY_TAG).0 & ALL_LANES)
@@ -76,7 +76,7 @@ impl Bucket {
     }
 }
 
-/// The tag of a hash: its low byte. (The bucket is chosen by the high half, so the two are independent.)
+/// Returns the tag of a hash, which is its low byte. The high half selects the bucket, so the two are independent.
 #[inline(always)]
 pub(super) fn tag_of(hash: u64) -> u8 {
     (hash as u8).max(EMPTY_TAG + 1)
@@ -100,17 +100,17 @@ impl Iterator for Lanes {
     }
 }
 
-/// The number of the overflow bucket that continues this one (24 bits), and a filter (8 bits): which tags the
-/// overflow buckets hold, by the tags' lowest three bits. Only the filter of the first bucket is used.
+/// The number of the next overflow bucket (24 bits), and a filter (8 bits). The filter records which tags the overflow
+/// chain holds, by their lowest three bits. Only the filter of a chain's first bucket is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Link(u32);
 
 impl Link {
     const NUMBER_BITS: u32 = 24;
     const NUMBER: u32 = (1 << Self::NUMBER_BITS) - 1;
-    /// No overflow bucket, and so no tag in it.
+    /// The link of a bucket without overflow, whose filter is empty.
     pub(super) const NONE: Link = Link(Self::NUMBER);
-    /// Numbers must be less than this.
+    /// The numbers of overflow buckets must be less than this.
     pub(super) const LIMIT: u32 = Self::NUMBER;
 
     #[inline(always)]
@@ -119,12 +119,12 @@ impl Link {
         if number == Self::NUMBER { None } else { Some(number) }
     }
 
-    /// The same filter, and another number.
+    /// Returns a link with the same filter and another number.
     pub(super) fn with_number(self, number: Option<u32>) -> Link {
         Link(self.0 & !Self::NUMBER | number.unwrap_or(Self::NUMBER))
     }
 
-    /// Whether the overflow buckets may hold an entry with this tag.
+    /// Whether the overflow buckets may hold an item with this tag.
     #[inline(always)]
     pub(super) fn may_hold(self, tag: u8) -> bool {
         self.0 & Self::filter(tag) != 0
@@ -139,7 +139,7 @@ impl Link {
     }
 }
 
-/// A bit for each of the bucket's first 16 bytes that is equal to `byte`.
+/// Returns a mask with one bit for each of the bucket's first 16 bytes that equals `byte`.
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
 fn equal_bytes(bucket: &Bucket, byte: u8) -> u32 {
@@ -151,7 +151,7 @@ fn equal_bytes(bucket: &Bucket, byte: u8) -> u32 {
     }
 }
 
-/// The same for the tags only, in a form that compilers turn into vector instructions.
+/// The portable version, which compares only the tags, in a form that compilers vectorize.
 #[cfg(not(target_arch = "x86_64"))]
 #[inline(always)]
 fn equal_bytes(bucket: &Bucket, byte: u8) -> u32 {

@@ -1,9 +1,8 @@
-//! One level of the index: the buckets with the numbers 2^log2 to 2^(log2 + 1), in segments.
+//! One level of the index, which stores the buckets with the numbers from 2^log2 up to 2^(log2 + 1) in segments.
 //!
-//! A segment is a 128th of its level, but at least 4 buckets. In large levels it is a huge page: there, most
-//! lookups would wait not only for a cache line, but also for the address of its page. Only the segments with
-//! buckets in use are in memory. The directory has its full length from the start, so that nothing is copied
-//! later.
+//! A segment is a 128th of its level, but at least 4 buckets. In large levels it is a huge page, because most lookups
+//! would otherwise have a TLB miss on top of their cache miss. Only segments with buckets in use are allocated. The
+//! directory of segments has its full length from the start, so that it never has to be copied.
 
 use super::bucket::Bucket;
 use crate::error::{Error, Result};
@@ -16,13 +15,14 @@ use std::ptr::NonNull;
 const SEGMENTS_LOG2: u32 = 7;
 const MIN_SEGMENT_LOG2: u32 = 2;
 const HUGE_SEGMENT_LOG2: u32 = (HUGE_PAGE / size_of::<Bucket>()).ilog2();
-/// From this size on, the segments of a level are huge pages. In smaller levels, the parts that are not in use
-/// would take too much memory.
+/// From this size on, the segments of a level are huge pages. In smaller levels, the unused parts of such segments
+/// would waste too much memory.
 const HUGE_FROM_LOG2: u32 = 20;
 
 pub(super) struct Level {
-    /// Each segment is a block of `segment_mask + 1` buckets, or not in memory. Pointers, not boxes, since
-    /// they take a third of the space: a lookup needs one of them, and they should stay in the cache.
+    /// The directory. Each segment is an array of `segment_mask + 1` buckets, or `None` if it is not allocated. Raw
+    /// pointers use a third of the space of boxes, which matters because every lookup reads one, so they should stay in
+    /// the CPU cache.
     segments: Vec<Option<NonNull<Bucket>>, Heap>,
     /// The number of the first bucket.
     first: u32,
@@ -34,7 +34,7 @@ pub(super) struct Level {
 unsafe impl Send for Level {}
 
 impl Level {
-    /// A level without memory.
+    /// Creates a level without allocating.
     pub(super) fn new(log2: u32, heap: Heap) -> Level {
         let segment_log2 = match log2 {
             0..HUGE_FROM_LOG2 => log2.saturating_sub(SEGMENTS_LOG2).max(MIN_SEGMENT_LOG2).min(log2),
@@ -56,13 +56,13 @@ impl Level {
         self.segments.allocator().clone()
     }
 
-    /// The segment of a bucket.
+    /// Returns the index of the segment that contains a bucket.
     #[inline(always)]
     fn segment_of(&self, number: u32) -> usize {
         ((number - self.first) >> self.segment_log2) as usize
     }
 
-    /// The address of a bucket, if its segment is in memory.
+    /// Returns the address of a bucket, or `None` if its segment is not allocated.
     #[inline(always)]
     fn address(&self, number: u32) -> Option<NonNull<Bucket>> {
         let segment = (*self.segments.get(self.segment_of(number))?)?;
@@ -70,14 +70,15 @@ impl Level {
         Some(unsafe { segment.add((number & self.segment_mask) as usize) })
     }
 
-    /// A bucket in use. An index without memory has one empty bucket.
+    /// Returns a bucket, which must be in use. An index that has not allocated yet behaves as if it had one empty
+    /// bucket.
     #[inline(always)]
     pub(super) fn bucket(&self, number: u32) -> &Bucket {
         // SAFETY: `open` has initialised all buckets in use, and the level is borrowed.
         self.address(number).map_or(&Bucket::EMPTY, |bucket| unsafe { bucket.as_ref() })
     }
 
-    /// A bucket in use.
+    /// Returns a bucket for modification. The bucket must be in use.
     #[inline(always)]
     pub(super) fn bucket_mut(&mut self, number: u32) -> &mut Bucket {
         let Some(mut bucket) = self.address(number) else { unreachable!("the bucket is not in use") };
@@ -85,7 +86,7 @@ impl Level {
         unsafe { bucket.as_mut() }
     }
 
-    /// Puts a bucket into use, empty. Allocates its segment if that is not in memory.
+    /// Initializes a bucket as empty, and allocates its segment if necessary.
     pub(super) fn open(&mut self, number: u32) -> Result<()> {
         if self.segments.is_empty() {
             let len = (self.first >> self.segment_log2) as usize;

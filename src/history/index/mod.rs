@@ -1,5 +1,5 @@
-//! The index: from a key's hash to the number of its record. A lookup reads one cache line, and the index
-//! grows and shrinks by one bucket at a time.
+//! The hash index, which maps a key's hash to its record number. A lookup reads one cache line, and the index grows and
+//! shrinks by one bucket at a time.
 //!
 //! # How it works
 //! This is linear hashing (Litwin 1980) with an exponential instead of a uniform hash, as in spiral storage
@@ -15,16 +15,20 @@
 //!   shrink:   the last two buckets are merged into first - 1, and first -= 1
 //! ```
 //!
-//! With a uniform path, every bucket of the low level would hold twice as many entries as one of the high
-//! level. With path = 2^x, x uniform, the expected number of entries falls smoothly from the first bucket
-//! (1.4 times the average) to the last (0.7 times). So the fullest bucket is the next one to be split, the
-//! emptiest two are the next ones to be merged, and the fill is the same at every size. There is no rehash,
-//! and no size at which anything jumps.
+//! With a uniform path, every bucket of the low level would hold twice as many items as one of the high level. With
+//! path = 2^x, x uniform, the expected number of items falls smoothly from the first bucket (1.4 times the average) to
+//! the last (0.7 times). So the fullest bucket is the next one to be split, the emptiest two are the next ones to be
+//! merged, and the fill is the same at every size. The index is never rehashed, and neither its memory nor its latency
+//! jumps at any size.
 //!
 //! # Cache lines and memory
-//! A lookup reads the line of one bucket, and a key only if the tag is equal. An insert or a removal writes
-//! the same line. A split reads the keys of one bucket, which the previous split has prefetched; a merge
-//! reads no key. 64 bytes per 6.6 entries, 3 % overflow and 2 % unused ends make 10.2 bytes per entry.
+//! A lookup reads the cache line of one bucket, and reads a key only if the tag matches. An insert or a removal writes
+//! the same line. A split reads the keys of one bucket, which the previous split has prefetched, and a merge reads no
+//! key. The index uses 10.2 bytes per item: a bucket of 64 bytes holds 6.6 items on average, overflow buckets add 3 %,
+//! and the unused parts of segments 2 %.
+//!
+//! `bucket.rs` has the layout of a bucket, `level.rs` and `overflow.rs` store the buckets, and `resize.rs` splits and
+//! merges them.
 
 mod bucket;
 mod level;
@@ -37,26 +41,26 @@ use bucket::{Bucket, Link, tag_of};
 use level::Level;
 use overflow::Overflow;
 
-/// The keys behind the record numbers.
+/// Gives the index access to the key of a record, which it does not store itself.
 pub(super) trait Keys {
     fn hash_of(&self, record: u32) -> u64;
     fn prefetch(&self, record: u32);
 }
 
-/// Counts the entries that a call moves in memory.
+/// Counts the index items and records that a call moves in memory, in order to bound its latency.
 #[derive(Default)]
 pub(super) struct Moves {
-    /// By this call.
+    /// The moves of the current call.
     now: u32,
-    /// By the call that has moved the most.
+    /// The most moves that any call has made.
     pub(super) max: u32,
 }
 
 impl Moves {
-    /// The most entries that one call moves. (More only if many keys have the same hash.)
+    /// The maximum number of moves in one call. It is exceeded only if many keys have the same hash.
     const LIMIT: u32 = 256;
 
-    /// A new call begins.
+    /// Resets the count at the start of a call.
     #[inline(always)]
     pub(super) fn restart(&mut self) {
         self.now = 0;
@@ -67,7 +71,7 @@ impl Moves {
         self.max = self.max.max(self.now);
     }
 
-    /// Whether this call may move so many more.
+    /// Whether the current call may move this many more items.
     #[inline(always)]
     pub(super) fn allow(&self, items: u32) -> bool {
         self.now + items <= Self::LIMIT
@@ -81,7 +85,7 @@ pub(super) struct Index {
     /// A path shifted right by this is a number in the low level.
     shift: u32,
     len: u32,
-    /// It grows from this many entries on.
+    /// The index grows once it has this many items.
     grow_from: u32,
     shrink_below: u32,
     /// The low and the high level.
@@ -92,12 +96,13 @@ pub(super) struct Index {
 /// The number of the bucket for a hash, and the hash's tag.
 #[derive(Clone, Copy)]
 pub(super) struct Home {
-    /// Splits and merges can change the bucket. This one is the right one while it is in use.
+    /// A split or a merge can move the hash to another bucket. This number remains correct as long as its bucket is in
+    /// use.
     bucket: u32,
     tag: u8,
 }
 
-/// A bucket and its overflow.
+/// Mutable access to the items of one bucket and its overflow chain.
 pub(super) struct Items<'a> {
     bucket: &'a mut Bucket,
     overflow: &'a mut Overflow,
@@ -106,7 +111,7 @@ pub(super) struct Items<'a> {
 }
 
 impl Index {
-    /// An empty index. It has no memory yet.
+    /// Creates an empty index without allocating.
     pub(super) fn new(heap: &Heap) -> Index {
         Index {
             first: 1,
@@ -127,8 +132,8 @@ impl Index {
     #[inline(always)]
     pub(super) fn home(&self, hash: u64) -> Home {
         let path = path_of(hash);
-        // A number in the low level that is no longer in use has two children in the high level. No branch,
-        // since the processor could not predict it.
+        // If the bucket in the low level is no longer in use, it has been split into two in the high level. This code
+        // is branch-free, because the CPU could not predict the branch.
         let is_high = u32::from(path >> self.shift < self.first);
         Home { bucket: path >> (self.shift - is_high), tag: tag_of(hash) }
     }
@@ -144,7 +149,7 @@ impl Index {
         usize::from(bucket >= self.levels[1].first())
     }
 
-    /// Loads the bucket into the cache.
+    /// Prefetches the bucket's cache line.
     #[inline(always)]
     pub(super) fn prefetch(&self, home: Home) {
         prefetch(self.levels[self.level_of(home.bucket)].bucket(home.bucket));
@@ -163,7 +168,7 @@ impl Index {
         Some(self.overflow.bucket(number).records[lane])
     }
 
-    /// The bucket and its overflow, to change them. The index must have grown once.
+    /// Returns a bucket and its overflow chain for modification. `grow` must have succeeded at least once.
     #[inline(always)]
     pub(super) fn items(&mut self, home: Home) -> Items<'_> {
         let level = self.level_of(home.bucket);
@@ -171,12 +176,12 @@ impl Index {
         Items { bucket, overflow: &mut self.overflow, len: &mut self.len, tag: home.tag }
     }
 
-    /// The key of a record has another record now.
+    /// Replaces the record number `old` with `new`, which must belong to the same key.
     pub(super) fn replace(&mut self, home: Home, old: u32, new: u32) {
         self.items(home).find(|record| record == old).into_iter().for_each(|record| *record = new);
     }
 
-    /// Removes a record, and shrinks a large index if it has become too large.
+    /// Removes a record, and shrinks the index if it is now oversized and has more than `KEPT_BUCKETS` buckets.
     #[inline(always)]
     pub(super) fn remove(&mut self, home: Home, record: u32, moves: &mut Moves) {
         let is_removed = self.items(home).remove(record);
@@ -206,7 +211,7 @@ impl Items<'_> {
         Some(&mut self.overflow.bucket_mut(number).records[lane])
     }
 
-    /// Adds a record that is not there.
+    /// Adds a record, which must not be in the index yet.
     #[inline(always)]
     pub(super) fn insert(&mut self, record: u32) -> Result<()> {
         match self.bucket.empty_lane() {
@@ -236,8 +241,8 @@ impl Items<'_> {
     }
 }
 
-/// The 32 bits that lead to a key's bucket: 2^31 * 2^x, where x is the high half of the hash divided by 2^32.
-/// 2^x is approximated by 1 + 0.6565 x + 0.3435 x^2, which is exact at both ends.
+/// Returns the path of a hash, whose prefix is the number of its bucket. The path is 2^31 * 2^x, where x is the high
+/// half of the hash divided by 2^32. 2^x is approximated by 1 + 0.6565 x + 0.3435 x^2, which is exact at both ends.
 #[inline(always)]
 fn path_of(hash: u64) -> u32 {
     const ONE: u64 = 1 << 31;
@@ -247,7 +252,7 @@ fn path_of(hash: u64) -> u32 {
     (ONE + ((slope * x) >> 32)) as u32
 }
 
-/// Tells the processor that this cache line will be needed soon.
+/// Tells the CPU that this cache line will be needed soon.
 #[inline(always)]
 pub(super) fn prefetch<T>(address: *const T) {
     #[cfg(target_arch = "x86_64")]

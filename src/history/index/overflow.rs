@@ -1,14 +1,14 @@
-//! Overflow buckets: what does not fit into a bucket goes to further ones, chained by the link.
+//! Overflow buckets, which hold the items that do not fit into their own bucket, and are chained by their links.
 //!
-//! While a bucket has a chain, its own lanes are full: a lane that becomes empty is refilled from the chain,
-//! so that chains get short as soon as they can. At 6.6 entries per bucket on average, 3 % of the buckets
-//! have a chain, and thanks to the link's filter only 1 % of all lookups follow one.
+//! A bucket has a chain only while its own lanes are full. A lane that becomes empty is refilled from the chain, so
+//! that chains shrink as early as possible. At 6.6 items per bucket on average, 3 % of the buckets have a chain, and
+//! thanks to the link's filter only 1 % of all lookups follow one.
 
 use super::bucket::{Bucket, Link};
 use crate::error::Result;
 use crate::history::slab::{Element, Slab};
 
-/// Overflow buckets by number. A segment is large enough for its memory to go back to the system.
+/// The slab of all overflow buckets. Its segments are large enough for the heap to return their memory to the system.
 pub(super) type Overflow = Slab<Bucket, 256>;
 
 impl Element for Bucket {
@@ -17,7 +17,7 @@ impl Element for Bucket {
     }
 }
 
-/// The chain of a bucket.
+/// Operations on the overflow chain of one bucket.
 impl Overflow {
     #[inline(always)]
     pub(super) fn bucket(&self, number: u32) -> &Bucket {
@@ -29,7 +29,7 @@ impl Overflow {
         &mut self[number]
     }
 
-    /// The overflow buckets behind a link, with their numbers.
+    /// Iterates over the overflow buckets that a link leads to, with their numbers.
     pub(super) fn chain(&self, mut link: Link) -> impl Iterator<Item = (u32, &Bucket)> {
         std::iter::from_fn(move || {
             let number = link.number()?;
@@ -39,7 +39,8 @@ impl Overflow {
         })
     }
 
-    /// Finds an entry, if the link's filter says that the chain may hold it. Returns its bucket and lane.
+    /// Searches a chain for an item, and returns its bucket and lane. Callers can first check the link's filter to
+    /// avoid the search.
     #[cold]
     pub(super) fn find_item(
         &self,
@@ -50,7 +51,7 @@ impl Overflow {
         self.chain(link).find_map(|(number, bucket)| Some((number, bucket.find(tag, is_match)?)))
     }
 
-    /// Adds an entry to the chain of a full bucket.
+    /// Adds an item to the chain of a full bucket.
     #[cold]
     pub(super) fn insert_item(&mut self, home: &mut Bucket, item: (u8, u32)) -> Result<()> {
         let vacancy = self.chain(home.link).find_map(|(number, bucket)| Some((number, bucket.empty_lane()?)));
@@ -68,8 +69,8 @@ impl Overflow {
         Ok(())
     }
 
-    /// After a removal: refills the bucket from its chain, frees an overflow bucket that is empty, and renews
-    /// the filter.
+    /// Repairs a chain after a removal: refills the bucket from the chain, frees any empty overflow bucket, and
+    /// recomputes the filter.
     #[cold]
     pub(super) fn tighten(&mut self, home: &mut Bucket) {
         if let (Some(vacancy), Some(first)) = (home.empty_lane(), home.link.number()) {

@@ -1,21 +1,22 @@
-//! How the index grows and shrinks: one bucket is split, or two are merged, and never more than a few per
-//! call.
+//! Grows and shrinks the index. Each step splits one bucket or merges two, and a call takes only a few steps.
 
 use super::bucket::Bucket;
 use super::level::Level;
 use super::{Index, Keys, Moves, path_of, prefetch};
 use crate::error::Result;
 
-/// The index grows from this many entries per 10 buckets on.
+/// The index grows once it has this many items per 10 buckets.
 const GROW_FROM: u64 = 66;
-/// It shrinks below this. The difference is such that a steady size causes neither.
+/// The index shrinks below this many items per 10 buckets. The gap to `GROW_FROM` keeps a steady workload from resizing
+/// it.
 const SHRINK_BELOW: u64 = 64;
 const SHRINK_SLACK: u64 = 4;
-/// Only `trim` shrinks it below this: 128 KiB, so that bursts of up to 13,000 keys do not resize it.
+/// Only `trim` shrinks the index below this many buckets (128 KiB), so that bursts of up to 13,000 keys do not resize
+/// it.
 pub(super) const KEPT_BUCKETS: u32 = 2048;
 /// The most splits after an insert, or merges after a removal. One would keep pace; two catch up.
 const MAX_AT_ONCE: u32 = 2;
-/// The most entries that a split or a merge moves, unless many keys have the same hash.
+/// The most items that a split or a merge moves, unless many keys have the same hash.
 const MAX_MOVED: u32 = 64;
 
 impl Index {
@@ -25,7 +26,7 @@ impl Index {
         self.len >= self.grow_from
     }
 
-    /// Grows by a bucket or two. Without memory, the index gets fuller instead.
+    /// Grows the index by one or two buckets. If a split cannot allocate memory, the buckets get fuller instead.
     pub(in super::super) fn grow(&mut self, keys: &impl Keys, moves: &mut Moves) -> Result<()> {
         if self.grow_from == 0 {
             self.levels[0].open(self.first)?;
@@ -77,7 +78,7 @@ impl Index {
         self.shrink_below = u32::try_from(shrink_below).unwrap_or(u32::MAX);
     }
 
-    /// Splits the first bucket. Without memory, nothing changes.
+    /// Splits the first bucket. If an allocation fails, the index is unchanged.
     fn split(&mut self, keys: &impl Keys, moves: &mut Moves) -> Result<()> {
         let source = self.first;
         let children = [2 * source, 2 * source + 1];
@@ -102,13 +103,13 @@ impl Index {
         Ok(())
     }
 
-    /// Merges the last two buckets. Without memory, nothing changes.
+    /// Merges the last two buckets. If an allocation fails, the index is unchanged.
     fn merge(&mut self, moves: &mut Moves) -> Result<()> {
         let target = self.first - 1;
         let sources = [2 * target, 2 * target + 1];
         let enters_lower_level = target.ilog2() < self.levels[0].log2();
         if enters_lower_level {
-            // The high level is not in use: the low one takes its place.
+            // The high level has no bucket in use, so the low level takes its place.
             let mut lower = Level::new(target.ilog2(), self.levels[0].heap());
             lower.open(target)?;
             self.levels.swap(0, 1);
@@ -136,7 +137,7 @@ impl Index {
         Ok(())
     }
 
-    /// Copies the entries of a bucket and its chain to the buckets that `target` returns for their records.
+    /// Copies the items of a bucket and its chain to the buckets that `target` returns for their records.
     /// Returns how many there were.
     fn copy_items(&mut self, source: &Bucket, target: impl Fn(u32) -> u32) -> Result<u32> {
         let (mut source, mut copied) = (*source, 0);
@@ -160,7 +161,7 @@ impl Index {
         self.overflow.free_chain(self.levels[level].bucket_mut(number));
     }
 
-    /// No bucket of the low level is in use: the high one takes its place.
+    /// Makes the high level the low one, once no bucket of the low level is in use.
     fn leave_low_level(&mut self) {
         let higher = Level::new(self.levels[1].log2() + 1, self.levels[0].heap());
         self.levels.swap(0, 1);
@@ -168,8 +169,8 @@ impl Index {
         self.shift -= 1;
     }
 
-    /// Prefetches what the next splits need: the keys for the next one, the overflow for the second, the
-    /// bucket of the third.
+    /// Prefetches for the next three splits: the keys of the first, the overflow chain of the second, and the bucket of
+    /// the third.
     fn prefetch_next_splits(&self, keys: &impl Keys) {
         let [next, second, third] = [self.first, self.first + 1, self.first + 2];
         if third < self.levels[1].first() {

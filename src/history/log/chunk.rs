@@ -30,8 +30,8 @@ pub(super) enum Chunk {
     Sparse(Vec<SparseRecord, Heap>),
 }
 
-/// A record of a sparse chunk. The fields of `RecordData` are repeated instead of nested, so that `place` fits into what would
-/// be padding and the struct still uses 40 bytes.
+/// A record of a sparse chunk. The fields of `RecordData` are repeated instead of nested, so that `place` fits into
+/// what would be padding and the struct still uses 40 bytes.
 pub(super) struct SparseRecord {
     key: Key,
     value: u64,

@@ -44,8 +44,7 @@ const PREFETCH_DISTANCE: usize = 8;
 /// The values that the broker passed to `insert` for the records of one chunk, indexed by place.
 pub(super) type Values = Vec<u64, Heap>;
 
-/// The 20 bytes that a dense chunk stores for every record, live or remembered. This is not the public
-/// `history::Record`, which `scan` returns.
+/// The 20 bytes that a dense chunk stores for every record, live or remembered.
 #[derive(Clone, Copy)]
 struct DenseRecord {
     key: Key,
@@ -88,7 +87,7 @@ pub(super) struct Dense {
 }
 
 impl Dense {
-    /// Allocates an empty chunk with capacity for `capacity` records, at most `MAX_CAPACITY`. Call [`Dense::reset`] before the
+    /// Allocates an empty chunk for `capacity` records, at most `MAX_CAPACITY`. Call [`Dense::reset`] before the
     /// first push, to supply the value array and the time base. Fails with [`Error::NoMemory`].
     pub(super) fn new(capacity: u32, heap: &Heap) -> Result<Box<Dense, Heap>> {
         let mut records = Vec::new_in(heap.clone());

@@ -44,11 +44,6 @@
 //!   window and a day ahead of `now` also count as expired, and cleanup removes them one window after the clock has
 //!   restarted (`../cleanup.rs`).
 //!
-//! The rest of `src/history` also calls a record a "message" or a "key", and the broker the "host". In the index and in
-//! [`Moves`], an "entry" is an item stored in a bucket or chunk, not a handle. "Row" in a name means a record, and
-//! the public docs call chunks "blocks". A "segment" in this code is an allocation of the index or of a pool,
-//! never a chunk.
-//!
 //! # Threading
 //! Only one thread at a time uses a history, and that rule covers every item in this module and its submodules. The log
 //! has no locks, atomics or unsafe code of its own.
@@ -105,7 +100,7 @@
 //! below. Their constants are small, because they touch only a few words per segment or memory mapping, and no records.
 //! The last two items have no bound that the library can enforce.
 //!
-//! - **A pool's segment table doubles** (`Slab::add` in `../slab.rs`). The table is a `Vec`, so the insert that
+//! - **A slab's segment table doubles** (`Slab::add` in `../slab.rs`). The table is a `Vec`, so the insert that
 //!   outgrows it copies all of it. The tree's table has 16 bytes per 32 chunks, or about 50 KB for 100 million IDs in
 //!   full chunks. Sparse chunks need more per ID, but the limit of 2^22 chunks caps the copy at 1 MiB. The table for
 //!   the overflow buckets has 16 bytes per 256 of them, or about 30 KB for 100 million IDs.
@@ -243,8 +238,8 @@ impl Entry {
 }
 
 impl Log {
-    /// Creates an empty log with a window of 0, whose generations start after `random`. It allocates nothing from `heap`
-    /// until the first push.
+    /// Creates an empty log with a window of 0, whose generations start after `random`. It allocates nothing from
+    /// `heap` until the first push.
     pub(super) fn new(heap: &Heap, random: u32) -> Log {
         Log {
             head: Head::NONE,

@@ -40,7 +40,7 @@ impl Spares {
         self.chunks.allocator()
     }
 
-    /// Returns a dense chunk and an empty value array, each with capacity for `capacity` records. Reuses spares of that
+    /// Returns a dense chunk and an empty value array, each for `capacity` records. Reuses spares of that
     /// size, and allocates otherwise. The chunk may still contain old records, so the caller must call [`Dense::reset`]
     /// with the array. Fails with [`Error::NoMemory`].
     pub(super) fn take(&mut self, capacity: u32) -> Result<(Box<Dense, Heap>, Values)> {
@@ -78,8 +78,9 @@ impl Spares {
     }
 }
 
-/// Adds `spare` to a free list, or frees it if the list is full or cannot grow. `capacity` returns a spare's capacity.
-/// Spares of any other capacity are freed first, so that the list follows the log's changing chunk size.
+/// Adds `spare` to a free list, or frees it if the list is full or cannot grow. `capacity` returns how many records a
+/// spare can hold. Spares of any other capacity are freed first, so that the list follows the log's changing chunk
+/// size.
 fn keep_or_free<T>(spares: &mut Vec<T, Heap>, spare: T, capacity: impl Fn(&T) -> usize) {
     if spares.last().is_some_and(|last| capacity(last) != capacity(&spare)) {
         spares.clear();

@@ -196,7 +196,7 @@ impl Tree {
         }
     }
 
-    /// Detaches a node that has at most one child, and rebalances the tree. The node stays allocated in the pool.
+    /// Detaches a node that has at most one child, and rebalances the tree. The node stays allocated in the slab.
     fn unlink(&mut self, number: u32) {
         let Node { parent, children: [older, newer], .. } = self.nodes[number];
         self.replace(number, if older == NONE { newer } else { older });
