@@ -1,17 +1,18 @@
-//! Moves bodies into blocks of their own and out again. The raw group keeps a block's address in `Message::user`.
+//! Moves each body into its own heap block, and out again. The raw group keeps a block's address in `Message::user`.
 //!
 //! # Invariant
-//! Each address has one owner. The raw group has it from the push that caches it, or the read that returns it, until it passes it
-//! to `Store::discard` or returns it from `ack` or `remove_message`. It forgets the unsent messages in flight of a removed
-//! queue without either, so the owning group requeues those before it removes their queue or the whole group. No address
-//! is 0, not even for a body of size 0, so that value can stand for a released body.
+//! Each address has one owner. The raw group owns it from the push that caches the message, or the read that returns
+//! it, until it passes the address to `Store::discard` or returns it from `ack` or `remove_message`. It does neither
+//! for the unsent messages in flight of a removed queue, so the owning group requeues those before it removes their
+//! queue or drops the raw group. No address is 0, not even for a body of size 0, so that value can stand for a released
+//! body.
 
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::boxed::Box;
 use std::ptr::with_exposed_provenance_mut;
 
-/// Returns the address, or the body if there is no memory.
+/// Moves `body` into a new block and returns its address, or returns the body if the allocation fails.
 #[inline(always)]
 pub fn allocate<B>(body: B, heap: &Heap) -> std::result::Result<u64, B> {
     let Ok(block) = Box::<B, _>::try_new_uninit_in(heap) else { return Err(body) };
@@ -29,14 +30,14 @@ pub unsafe fn take<B>(address: u64, heap: &Heap) -> B {
 }
 
 /// # Safety
-/// `allocate::<B>` has returned the address, and nobody takes it during `'a`.
+/// `allocate::<B>` has returned the address, and `take` is not called for it during `'a`.
 #[inline(always)]
 pub unsafe fn borrow<'a, B>(address: u64) -> &'a B {
     // SAFETY: as the caller promises.
     unsafe { &*with_exposed_provenance_mut(address as usize) }
 }
 
-/// The size of a message, as the raw group takes it.
+/// Converts the size of a message to the 32 bits in which the raw group stores it.
 #[inline(always)]
 pub fn checked_size(bytes: u64) -> Result<u32> {
     let too_large =

@@ -1,4 +1,4 @@
-//! A read that ends while the group's thread falls asleep or drops the group, in every order of the two threads.
+//! Checks every interleaving of a read that completes while the group's thread goes to sleep or drops the group.
 #![allow(clippy::expect_used, reason = "these are tests")]
 
 use super::page::ReadId;
@@ -83,7 +83,7 @@ fn no_body_stays_in_the_mailbox_of_a_dropped_group() {
     });
 }
 
-/// One task sleeps, and another repeats a pull that returns nothing, while a third thread makes work for them.
+/// One task sleeps, and another repeats a pull that returns nothing, while a third thread creates work for them.
 fn an_idle_pull_hides_no_work(make_work: fn(&Group<Empty>) -> thread::JoinHandle<()>) {
     let (mut group, mut context) = (group(), Context::from_waker(Waker::noop()));
     let queue = group.add_queue(Empty, super::QueueOptions::default()).expect("memory");

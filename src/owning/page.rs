@@ -1,4 +1,4 @@
-//! What a store fills.
+//! The page that a store fills for one read, either inside `Store::read` or later on any thread.
 
 use super::PullError;
 use super::bodies::checked_size;
@@ -11,7 +11,7 @@ use crate::usage::call_broker;
 use std::mem::replace;
 use std::ops::RangeInclusive;
 
-/// Names a read among all of the process.
+/// Identifies a read uniquely within the process.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) struct ReadId {
     pub queue: QueueId,
@@ -65,7 +65,7 @@ pub struct Page<B, E> {
     wants_more: bool,
     /// False once `defer` has moved the read to another page.
     is_open: bool,
-    /// `None` once the read is no longer this page's, and in a draft.
+    /// Receives the result. It is `None` in a draft, and once the read has completed or moved to another page.
     mailbox: Option<PageMailbox<B, E>>,
 }
 
@@ -180,7 +180,8 @@ impl<B, E> Page<B, E> {
         })
     }
 
-    /// Ends the read `id` when the store has returned. `None`: the store has deferred it, or has swapped this page for another.
+    /// Completes the read `id` after `Store::read` has returned. Returns `None` if the store has deferred the read, or
+    /// has swapped this page for another.
     pub(super) fn into_rows(mut self, id: ReadId) -> Option<Rows<B, E>> {
         self.mailbox.take_if(|_| self.id == id)?.stop_expecting();
         Some(self.take_rows())

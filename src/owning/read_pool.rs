@@ -140,8 +140,7 @@ impl<C: Send + 'static> ReadPool<C> {
     /// on the timer thread when the pool stops.
     ///
     /// # Errors
-    /// - [`io::ErrorKind::InvalidInput`] if `connections` is empty, or `timeout` is below a millisecond.
-    /// - The operating system's error if a thread cannot be started.
+    /// Those of [`new`](ReadPool::new).
     pub fn with_cancel(
         connections: impl IntoIterator<Item = C>,
         timeout: Duration,

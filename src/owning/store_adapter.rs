@@ -1,4 +1,5 @@
-//! The store that the raw group sees for a queue: it turns pages into messages, and drops the bodies that the group gives up.
+//! Presents the broker's store to the raw group. The adapter turns pages into raw messages, and drops the bodies that
+//! the raw group discards.
 
 use super::page::{Page, PageMailbox, ReadId, Rows};
 use super::{PullError, Store, bodies};
@@ -12,16 +13,17 @@ use std::any::Any;
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The raw group gets this code for each failed read. `Queue::failure` has the cause.
+/// The error code that the raw group receives for every failed read. The actual cause is kept in `Queue::failure`.
 const READ_FAILED: i32 = -1;
 
 pub enum Failure<E> {
     Error(PullError<E>),
-    /// It goes on when the raw group has ended its pull. Otherwise the queue would never become ready again.
+    /// The store has panicked. The panic resumes only after the raw group has finished its pull, because the queue
+    /// would otherwise never become ready again.
     Panic(Payload),
 }
 
-/// What a store has panicked with.
+/// The payload of a store's panic.
 pub struct Payload(Box<dyn Any + Send>);
 
 // SAFETY: a shared reference gives no access to the value.
@@ -39,15 +41,15 @@ impl<E> Failure<E> {
 pub struct Queue<S: Store> {
     /// `None` while the queue is being removed.
     pub store: Option<S>,
-    /// It is set as soon as the raw group has chosen it.
+    /// `None` only until the raw group's `add_queue` has returned the ID.
     pub id: Option<QueueId>,
     /// Why the last read has failed, until a pull reports it.
     pub failure: Option<Failure<S::Error>>,
     /// The reservations of uncommitted messages in the backlog, by sequence.
     pub uncached_writes: HashMap<u64, Reservation<'static>, FixedState>,
     reads: u64,
-    /// The number of the last read that was deferred; 0 if that was given up. A store that defers a page and
-    /// then fails also leaves one that nobody waits for.
+    /// The number of the last deferred read, or 0 if `fail_read` has failed it. A page with any other number is
+    /// ignored, including one that the store deferred before it returned an error.
     deferred_read: u64,
     mailbox: PageMailbox<S::Body, S::Error>,
     heap: Heap,
@@ -88,7 +90,8 @@ impl<S: Store> Queue<S> {
         Ok(messages)
     }
 
-    /// Releases the reservation of a write, if the queue has it. An idle queue keeps no large table.
+    /// Releases the reservation of an uncommitted message, if there is one. The table is freed once it is empty, so
+    /// that an idle queue does not keep a large one.
     #[inline]
     pub fn end_write(&mut self, sequence: u64) {
         let writes = &mut self.uncached_writes;
@@ -141,7 +144,7 @@ impl<S: Store> cursor::Store for Queue<S> {
     }
 
     fn discard(&mut self, message: &Message) {
-        // SAFETY: the caller gives up the address, and all bodies of a group are in one heap.
+        // SAFETY: the raw group transfers the address to this call, and all bodies of a group are in one heap.
         let body: S::Body = unsafe { bodies::take(message.user, &self.heap) };
         call_broker(|| drop(body));
     }

@@ -1,10 +1,10 @@
-//! Carries the results of deferred reads from any thread to that of the group.
+//! Carries the results of deferred reads from any thread to the group's thread.
 //!
 //! # Invariants
-//! 1. A thread that posts sets `has_results` and then wakes the group. The group's thread looks at `has_results` after it has armed
-//!    its wake-up callback. In any other order, it could sleep on a result.
-//! 2. There is room for each result that is expected, so a post cannot fail.
-//! 3. No result is dropped under the lock: it has bodies and errors of the host.
+//! 1. The posting thread sets `has_results` and then wakes the group. The group's thread checks `has_results` after it
+//!    has armed its wake-up callback. In any other order, it could go to sleep while a result is waiting.
+//! 2. Room is allocated in advance for each expected result, so `post` cannot fail.
+//! 3. No result is dropped under the lock, because the destructors of its bodies and errors are the broker's code.
 
 use crate::error::{Error, Result};
 use crate::group::Inbox;
@@ -26,13 +26,14 @@ struct State<T> {
 }
 
 impl<T> Mailbox<T> {
-    /// The mailbox is not in the host's heap: other threads may have it when the group and its allocator are gone.
+    /// The mailbox does not use the broker's allocator, because other threads may still refer to it after the group and
+    /// its allocator are gone.
     pub fn new(inbox: Shared<Inbox>) -> Result<Shared<Mailbox<T>>> {
         let state = Mutex::new(State { results: VecDeque::new(), expected: 0, is_closed: false });
         Shared::new(Mailbox { state, has_results: AtomicBool::new(false), inbox }, &Heap::default())
     }
 
-    /// A read begins. `post` or `stop_expecting` must follow.
+    /// Allocates room for the result of a read that is about to begin. `post` or `stop_expecting` must follow.
     pub fn expect_result(&self) -> Result<()> {
         let state = &mut *lock(&self.state);
         state.results.try_reserve(state.expected + 1).map_err(|_| Error::NoMemory)?;
@@ -40,12 +41,12 @@ impl<T> Mailbox<T> {
         Ok(())
     }
 
-    /// A read has ended without being deferred.
+    /// Cancels `expect_result` for a read that has completed without being deferred.
     pub fn stop_expecting(&self) {
         lock(&self.state).expected -= 1;
     }
 
-    /// Drops the result if the group is gone.
+    /// Queues an expected result and wakes the group, or drops the result if the group is gone.
     pub fn post(&self, result: T) {
         let mut state = lock(&self.state);
         state.expected -= 1;
@@ -80,7 +81,7 @@ impl<T> Mailbox<T> {
         state.results.pop_front()
     }
 
-    /// The group is dropped.
+    /// Drops the queued results and all later ones. The group calls it when it is dropped.
     pub fn close(&self) {
         let mut state = lock(&self.state);
         state.is_closed = true;

@@ -1,4 +1,4 @@
-//! The read pool that Rust, C and C++ share. `owning/read_pool.rs` is its Rust API, and `ffi/read_pool` its C API.
+//! The read pool that Rust, C and C++ share. `owning/read_pool.rs` is its Rust API, `ffi/read_pool` is its C API, and the C++ class calls it through `ffi/scheduler.rs`.
 //!
 //! | File | Purpose |
 //! |---|---|
@@ -8,6 +8,7 @@
 //! | `reader.rs` | Submits the reads of one queue |
 //! | `read.rs` | Separates a query from the reply that its group waits for |
 //! | `mailbox.rs` | Carries finished reads to the group's thread, also those that a broker completes without a pool |
+//! | `stats.rs` | The public statistics |
 //! | `raw_group/` | Connects the pool to the groups of the C API |
 
 #[cfg(all(test, loom))]

@@ -16,7 +16,7 @@ pub type Query<C> = Box<dyn FnOnce(&mut C) -> Answer + Send>;
 /// What a query has returned.
 pub struct Answer {
     pub has_succeeded: bool,
-    /// The `Rows` for the reply of the same read.
+    /// The page's content, which only the `Reply` of the same read knows how to downcast.
     pub rows: Box<dyn Any>,
 }
 

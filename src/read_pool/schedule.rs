@@ -65,15 +65,15 @@ enum Outcome {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     is_retry: bool,
-    /// Its earliest start, and a serial number.
+    /// The read's earliest start, and a serial number that breaks ties in FIFO order.
     turn: (Instant, u64),
 }
 
 #[derive(Default)]
 struct QueueState {
-    /// Failures since its last success.
+    /// The number of failed reads since the queue's last successful one.
     failures: u64,
-    /// Its waiting reads. There are several only after `fail_read`, or if queues share a reader.
+    /// The queue's waiting reads. There are several only after `fail_read`, or if queues share a reader.
     places: Vec<Place>,
 }
 
@@ -88,7 +88,7 @@ struct Job {
 #[derive(Clone, Default)]
 struct Worker {
     job: Option<Job>,
-    /// Failures at healthy queues since its last success.
+    /// The number of reads of healthy queues that have failed on this worker since its last success.
     failures: u64,
     /// Unlike `failures`, these include retries, or a broken worker could attract them all.
     strikes: usize,
@@ -163,7 +163,7 @@ impl<R> Schedule<R> {
         self.waiting.remove(&place).map(|(_, read)| read)
     }
 
-    /// When an idle worker has to ask again, because the backoff of a queue or the grace of a better worker ends.
+    /// Returns when an idle worker has to ask again, because a queue's backoff or a better worker's grace period ends.
     pub fn next_start_after(&self, worker: usize, now: Instant) -> Option<Instant> {
         let backoff = self.waiting.range(Place { is_retry: true, turn: (now, u64::MAX) }..).next();
         let better = self.workers.iter().filter(|other| other.strikes < self.strikes(worker));
@@ -257,12 +257,12 @@ impl<R> Schedule<R> {
         due.map(|(place, (request, _))| (*place, *request)).find(|(_, request)| self.may_start(request))
     }
 
-    /// Rule 3.
+    /// Returns whether retries occupy less than their half of the workers (rule 3).
     fn has_room_for_retry(&self) -> bool {
         self.jobs().filter(|job| job.is_retry && !job.is_overdue).count() < (self.workers.len() / 2).max(1)
     }
 
-    /// Rule 4.
+    /// Returns whether the read may start, which is restricted if its queue already occupies a worker (rule 4).
     fn may_start(&self, request: &Request) -> bool {
         if self.workers_of(request.queue) == 0 {
             return true;
@@ -271,7 +271,7 @@ impl<R> Schedule<R> {
         blocked + 1 < self.workers.len() && self.jobs().all(|job| self.workers_of(job.request.queue) == 1)
     }
 
-    /// Rule 5.
+    /// Returns whether this worker should leave the next read to an idle one that ranks before it (rule 5).
     fn has_better_worker(&self, worker: usize, now: Instant) -> bool {
         let is_idle = |other: &Worker| other.job.is_none() && other.expected_by.is_none_or(|end| now < end);
         let rank = |worker: &Worker| (worker.strikes, worker.expected_by.is_some());

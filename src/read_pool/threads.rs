@@ -31,7 +31,7 @@ impl Thread for JoinHandle<()> {
     }
 }
 
-/// Dropping it calls `stop`.
+/// The worker threads and the timer thread of a pool. Dropping it calls `stop`.
 pub struct Threads<C, T: Thread> {
     pub workers: Shared<Workers<C>>,
     handles: Mutex<Vec<T>>,

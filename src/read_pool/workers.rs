@@ -1,4 +1,4 @@
-//! What the threads of a pool run and share.
+//! The loops of a pool's worker threads and timer thread, and the state that they share.
 //!
 //! # Invariants
 //! 1. One mutex guards the state. No code of the broker runs under it: no query, no cancel hook, no wake-up callback of a
@@ -61,7 +61,7 @@ struct Running {
     alarm: Instant,
 }
 
-/// The calls of the pool and its readers.
+/// The methods that the pool and its readers call.
 impl<C> Workers<C> {
     pub fn new(count: usize, timeout: Duration) -> Self {
         let running = (0..count).map(|_| None).collect();
@@ -132,7 +132,7 @@ impl<C> Workers<C> {
         true
     }
 
-    /// Lets a model answer the reads itself.
+    /// Lets a loom model answer the reads itself.
     #[cfg(all(feature = "capi", test, loom))]
     pub fn forget_waiting_reads(&self) {
         lock(&self.state).schedule.remove_all_readers();

@@ -1,25 +1,26 @@
 //! Records which calls of C cursors are in progress on this thread, so that wake-up callbacks can wait for them.
 //!
 //! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
-//! causes, and runs them when the cursor is free again (`wake_up/mod.rs`). Such a call can also run the broker's
+//! causes, and runs them when the cursor is free again (`CursorCall` in `mod.rs`). Such a call can also run the broker's
 //! allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is
 //! therefore *interrupted* around the broker's code. Meanwhile, other calls on this thread postpone the wake-up of
 //! the interrupted call's own cursor. The wake-ups that it has already collected may also wait until it ends.
 //!
 //! # Invariant
-//! No call is `RUNNING` while the broker's code runs. So no fiber finds another one's call there, and `interrupt` can
-//! restore its own, in whatever order the fibers resume.
+//! No call is in `RUNNING` while the broker's code runs. A fiber therefore never finds another fiber's call there, and
+//! `interrupt` can restore its own call in whatever order the fibers resume.
 
 use crate::sync::{AddressSet, thread_local};
 use std::cell::Cell;
 use std::ptr::NonNull;
 
-/// The head of a list of notifiers. Only `wake_up/mod.rs` knows their type, because the allocator depends on this file.
+/// The head of a list of `WakeUp`s whose callbacks are due. The type is erased because the allocator depends on this
+/// file, whereas `WakeUp` depends on the allocator.
 pub(crate) type Due = Option<NonNull<()>>;
 
 #[derive(Clone, Copy)]
 struct Call {
-    /// The address of the cursor's notifier.
+    /// The address of the cursor's `WakeUp`.
     notifier: usize,
     due: Due,
 }
@@ -29,7 +30,7 @@ thread_local! {
 }
 
 thread_local! {
-    /// The notifiers of the interrupted calls.
+    /// The `WakeUp` addresses of the cursors whose calls are interrupted.
     static INTERRUPTED: AddressSet = AddressSet::default();
 }
 
@@ -64,7 +65,7 @@ pub(crate) fn has_interrupted() -> bool {
     !INTERRUPTED.with(AddressSet::is_empty)
 }
 
-/// Runs a C function of the broker, which cannot unwind.
+/// Runs one of the broker's C functions, and marks the running call as interrupted meanwhile. The function cannot unwind.
 #[inline]
 pub(crate) fn interrupt<T>(function: impl FnOnce() -> T) -> T {
     let Some(call) = RUNNING.with(Cell::take) else { return function() };

@@ -9,7 +9,7 @@ use loom::thread;
 #[derive(Default)]
 struct Host {
     is_running: AtomicBool,
-    /// The number of the current wait, and of the last one that a call has seen.
+    /// The number of the current wait. `called` is the number that the callback has last seen.
     wait: AtomicUsize,
     called: AtomicUsize,
     is_removed: AtomicBool,
@@ -36,7 +36,7 @@ fn each_wait_is_followed_by_a_call() {
         let (notifier, host) = waiting();
         let other = notifier.clone();
         let thread = thread::spawn(move || other.notify());
-        // The next pull returns nothing, too, and then there is a reason to go on.
+        // The next pull also returns nothing, and its wait ends too.
         host.wait.store(1, SeqCst);
         notifier.set_waiting(true);
         notifier.notify();

@@ -1,11 +1,13 @@
-//! The host's callback and futures after a pull that returned nothing.
+//! Runs the wake-up callback of a group or a bare cursor, and completes its futures, when a wait is over.
 //!
-//! Any thread that frees memory may call it. Only one thread runs it at a time. If another thread has to call it
-//! meanwhile, it leaves that to the first one instead of waiting: hosts take locks in callbacks.
+//! Any thread that releases memory may trigger the callback, but only one thread runs it at a time. A second thread
+//! that triggers it meanwhile sets `must_call`, so that the first one runs it again. The second thread must not wait
+//! instead, because brokers take locks in their callbacks.
 //!
-//! A thread that has a [`DeferReady`] puts the notifier on a list of its own instead. A notifier is on one list at most,
-//! and the call stays due until some thread makes it. The call of a waiting C cursor has such a list too, and while
-//! that call is interrupted, its own notifier goes on the thread's list. `wake_up/cursor_call.rs` explains why.
+//! A thread that holds a [`DeferReady`] does not run the callback, but adds the `WakeUp` to a thread-local list. A
+//! `WakeUp` is on at most one list, and its callback stays due until some thread runs it. A C call of a waiting cursor
+//! has such a list too, and while that call is interrupted, the cursor's own `WakeUp` goes on the thread's list.
+//! `cursor_call.rs` explains why.
 
 pub(crate) mod cursor_call;
 #[cfg(all(test, loom))]
@@ -30,11 +32,14 @@ use std::task::{Context, Poll, Waker};
 
 pub(crate) type Callback = Shared<Box<dyn Fn() + Send + Sync, Heap>>;
 
+/// The wake-up callback and the futures of one group or cursor.
 #[derive(Default)]
 pub(crate) struct WakeUp {
-    /// The last pull returned nothing, and the callback was not called since.
+    /// Whether the wake-up is armed: the last pull or `next_ready` found nothing, and no wake-up has been triggered
+    /// since.
     is_waiting: AtomicBool,
     calls: Mutex<Calls>,
+    /// Notified when the callback has returned, for `set_callback`.
     returned: Condvar,
 }
 
@@ -42,10 +47,11 @@ pub(crate) struct WakeUp {
 struct Calls {
     callback: Option<Callback>,
     futures: Wakers,
+    /// A wake-up has been triggered, but no thread has started to deliver it yet.
     must_call: bool,
-    /// The thread that runs the callback.
+    /// The thread that is running the callback now.
     running: Option<ThreadNumber>,
-    /// Whether it is on the list of some thread, and the next one there.
+    /// Whether this `WakeUp` is on a list of deferred wake-ups. `next` links it to the following one.
     is_deferred: bool,
     next: Option<Shared<WakeUp>>,
 }
@@ -56,11 +62,12 @@ impl Calls {
     }
 }
 
-/// A future is pending while it has its waker here, under its number. Wakers are code of the host, so none is
-/// cloned, woken or dropped under the lock.
+/// The wakers of the pending futures, by future number. A future is complete once its entry is gone. Wakers run the
+/// broker's code, so none is cloned, woken or dropped under the lock.
 type Wakers = BTreeMap<u64, Waker>;
 
-/// `None` if there are none. That is the usual case, and cheaper to drop than an empty map.
+/// Removes all wakers. Returns `None` in the usual case that there are none, which is cheaper to drop than an empty
+/// map.
 #[inline]
 fn take_wakers(wakers: &mut Wakers) -> Option<Wakers> {
     (!wakers.is_empty()).then(|| take(wakers))
@@ -73,7 +80,7 @@ fn wake_all(wakers: Option<Wakers>) {
     }
 }
 
-/// The future of `ready`.
+/// The future that the `ready` method of a group or a cursor returns.
 struct Ready {
     notifier: Shared<WakeUp>,
     number: u64,
@@ -96,14 +103,15 @@ impl Drop for Ready {
         let mut calls = lock(&self.notifier.calls);
         let _dropped_after_the_lock = calls.futures.remove(&self.number);
         if calls.futures.is_empty() {
-            // An emptied map keeps its last node.
+            // Replace the map, because an emptied `BTreeMap` keeps its last node allocated.
             calls.futures = Wakers::new();
         }
         drop(calls);
     }
 }
 
-/// The state of a thread. It has no destructor, so it can be used while the thread ends.
+/// A thread's number of `DeferReady` guards, and its list of deferred wake-ups. The struct has no destructor, so it
+/// remains usable while the thread exits.
 #[derive(Default)]
 struct Deferred {
     guards: Cell<usize>,
@@ -114,9 +122,11 @@ thread_local! {
     static DEFERRED: Deferred = Deferred::default();
 }
 
-/// While it exists, this thread calls the `on_ready` of no cursor. The calls are made when the thread's last guard is
-/// dropped. Create it before you take a lock that `on_ready` takes too, and do not sleep or switch to another fiber
-/// while you have it.
+/// A guard that postpones the wake-up callbacks that this thread would run, of all cursors (`on_ready`) and groups
+/// (`on_signal`). They run when the thread's last guard is dropped.
+///
+/// Create it before you take a lock that such a callback also takes. Do not sleep or switch to another fiber while you
+/// hold it.
 ///
 /// ```
 /// # let queues = std::sync::Mutex::new(());
@@ -128,13 +138,13 @@ thread_local! {
 pub struct DeferReady(PhantomData<*const ()>);
 
 impl DeferReady {
-    /// Begins to defer the calls.
+    /// Starts to defer this thread's wake-up callbacks. Guards may be nested.
     pub fn begin() -> DeferReady {
         DEFERRED.with(|deferred| deferred.guards.update(|guards| guards + 1));
         DeferReady(PhantomData)
     }
 
-    /// Ends one guard of this thread. Returns false if it has none.
+    /// Ends one guard of this thread, and runs the deferred callbacks if it was the last. Returns false if there is no guard.
     pub(crate) fn end() -> bool {
         let guards =
             DEFERRED.with(|deferred| deferred.guards.replace(deferred.guards.get().saturating_sub(1)));
@@ -151,7 +161,7 @@ impl Drop for DeferReady {
     }
 }
 
-/// While it exists, a call of a waiting C cursor is in progress. Dropping it runs the callbacks that became due.
+/// A guard that spans a C call of a waiting cursor. Dropping it runs the callbacks that became due during the call.
 #[cfg(all(feature = "capi", not(loom)))]
 pub(crate) struct CursorCall(());
 
@@ -169,7 +179,7 @@ impl Drop for CursorCall {
     #[inline(never)] // Inlining would also slow down the calls of cursors that are not waiting.
     fn drop(&mut self) {
         let due = from_due(cursor_call::end());
-        // The cursor's own notifier is on the thread's list if it became due while this call was interrupted. Run it
+        // The cursor's own `WakeUp` is on the thread's list if it became due while this call was interrupted. Run it
         // first. Otherwise, another callback could call this cursor, and a `DeferReady` in there would run it.
         if !is_deferring() {
             call_deferred();
@@ -188,10 +198,10 @@ fn call_deferred() {
     call_all(list);
 }
 
-/// Moves the notifiers of interrupted calls back to the thread's list, and returns the others in their original order.
+/// Moves the wake-ups of interrupted calls back to the thread's list, and returns the others in their original order.
 ///
 /// This must happen before any callback runs. A callback may yield, and an interrupted call that ends meanwhile has to
-/// find its notifier on the thread's list.
+/// find its `WakeUp` on the thread's list.
 #[cold]
 fn put_back_interrupted(mut next: Option<Shared<WakeUp>>) -> Option<Shared<WakeUp>> {
     let (mut first, mut last) = (None, None);
@@ -219,7 +229,7 @@ fn is_deferring() -> bool {
     DEFERRED.with(|deferred| deferred.guards.get()) > 0
 }
 
-/// Takes over a list that `cursor_call` has handed out.
+/// Takes ownership of a list whose head `cursor_call` has returned.
 #[inline]
 fn from_due(due: cursor_call::Due) -> Option<Shared<WakeUp>> {
     // SAFETY: only `call_or_defer` stores such a pointer, which it gets from `into_raw`. `cursor_call` returns each one
@@ -240,7 +250,7 @@ fn call_all(mut next: Option<Shared<WakeUp>>) {
 impl Shared<WakeUp> {
     pub(crate) fn future(&self) -> impl Future<Output = ()> + Send + use<> {
         let number = next_number();
-        // Under the lock, as in `notify`: the end of the wait is either seen here or finds the future.
+        // `notify` takes the same lock, so either this check sees that the wait is over, or `notify` finds the waker.
         let mut calls = lock(&self.calls);
         if self.is_waiting() {
             calls.futures.insert(number, Waker::noop().clone());
@@ -248,11 +258,11 @@ impl Shared<WakeUp> {
         Ready { notifier: self.clone(), number }
     }
 
-    /// Calls the callback if a pull is waiting.
+    /// Runs or defers the callback and completes the futures, if the wake-up is armed. Any thread may call it.
     pub(crate) fn notify(&self) {
         let mut calls = lock(&self.calls);
         if !calls.has_listener() {
-            // Nobody listens, so the wait goes on for a later callback or future.
+            // Stay armed, so that a callback or future that is added later still gets its wake-up.
             return;
         }
         if !self.is_waiting.swap(false, AcqRel) {
@@ -300,13 +310,13 @@ impl WakeUp {
         self.is_waiting.swap(is_waiting, AcqRel);
     }
 
-    /// Another pull has ended the wait: futures complete, but the callback is not called.
+    /// Completes the futures without running the callback, for when the broker's own call has ended the wait.
     pub fn complete_futures(&self) {
         let futures = take_wakers(&mut lock(&self.calls).futures);
         wake_all(futures);
     }
 
-    /// Makes the calls that are due.
+    /// Delivers the wake-ups that are due, unless a call further up the stack or on another thread is already doing so.
     fn call<'a>(&'a self, mut calls: MutexGuard<'a, Calls>) {
         if calls.running.is_some() {
             return;
@@ -323,12 +333,12 @@ impl WakeUp {
         self.returned.notify_all();
     }
 
-    /// Replaces the callback. Waits until a running call has returned, except from inside it.
+    /// Replaces the callback, and blocks until the old one has returned if another thread is running it.
     pub fn set_callback(&self, callback: Option<Callback>) {
         let mut calls = lock(&self.calls);
         let old = replace(&mut calls.callback, callback);
         if calls.callback.is_none() && take(&mut calls.must_call) {
-            // The next callback gets the call.
+            // Arm the wake-up again, so that the next callback receives the one that was due.
             self.set_waiting(true);
         }
         while calls.running.is_some_and(|thread| thread != thread_number()) {
@@ -339,7 +349,7 @@ impl WakeUp {
     }
 }
 
-/// Moves a closure into memory from a heap.
+/// Allocates a wake-up callback from `heap`.
 pub(crate) fn callback(closure: impl Fn() + Send + Sync + 'static, heap: &Heap) -> Result<Callback> {
     let closure = Box::try_new_in(closure, heap.clone()).map_err(|_| Error::NoMemory)?;
     Shared::new(allocator_api2::unsize_box!(closure), heap)

@@ -24,7 +24,7 @@ use crate::sync::Mutex;
 /// Enough to deliver a default page in pulls of about a dozen messages.
 const CALLS_PER_PAGE: usize = 16;
 
-/// Belongs to the group's thread.
+/// Collects the completed reads of one group. Only the group's thread uses it.
 pub struct Collector {
     /// The queues whose slots have a result.
     mailbox: Shared<Mailbox<QueueId>>,
