@@ -22,16 +22,14 @@ typedef struct qc_scheduler_task {
     void (*release)(void *ctx);
 } qc_scheduler_task;
 
-// Starts a pool, or returns NULL if the system has no room for its threads. qc_read_pool_destroy() accepts this pool even
+// Starts a pool, or returns NULL if its threads cannot be started. qc_read_pool_destroy() accepts this pool even
 // on one of those threads, and then does not wait for them.
-qc_read_pool *qc_scheduler_start(uint16_t workers,
-                                 uint64_t timeout_ms,
-                                 qc_scheduler_task cancel);
+qc_read_pool *qc_scheduler_start(uint16_t workers, uint64_t timeout_ms, qc_scheduler_task cancel);
 
 // Fails all waiting, running and future queries, and waits for the threads unless it runs on one of them.
 qc_status qc_scheduler_stop(qc_read_pool *pool);
 
-// Returns NULL only if the pool is not valid.
+// Creates a reader for one queue. Returns NULL only if the pool is not valid.
 qc_scheduler_reader *qc_scheduler_create_reader(qc_read_pool *pool);
 
 // Discards the reader's waiting queries, and frees it.

@@ -5,7 +5,7 @@ use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::ptr::NonNull;
 
-/// Where a result goes. Calls check it first, and write it only if they succeed.
+/// An output parameter that is not NULL. A call validates it before doing any work, and writes it only on success.
 pub(super) struct Output<T>(NonNull<T>);
 
 impl<T> Output<T> {
@@ -16,7 +16,7 @@ impl<T> Output<T> {
     }
 
     pub(super) fn write(self, value: T) {
-        // SAFETY: `new` has promised it.
+        // SAFETY: the caller of `new` has guaranteed that the pointer is valid for a write.
         unsafe { self.0.write(value) };
     }
 }
@@ -28,7 +28,7 @@ pub(super) unsafe fn input<'a, T>(argument: &'static str, pointer: *const T) -> 
     unsafe { pointer.as_ref() }.ok_or(Error::Misuse(argument, "is NULL"))
 }
 
-/// The elements of an array, which may be NULL if it has none.
+/// Returns an input array as a slice. The pointer may be NULL if `count` is 0.
 ///
 /// # Safety
 /// The pointer is NULL, or refers to `count` elements until the end of the call.
@@ -45,7 +45,7 @@ pub(super) unsafe fn array<'a, T>(
     }
 }
 
-/// An array for results, which calls write element by element.
+/// Returns an output array as a slice of uninitialized elements. The pointer may be NULL if `count` is 0.
 ///
 /// # Safety
 /// The pointer is NULL, or valid for writes of `count` elements until the end of the call.
@@ -62,7 +62,7 @@ pub(super) unsafe fn output_array<'a, T>(
     }
 }
 
-/// A function of the host, with its argument.
+/// Wraps one of the broker's C functions and its `ctx` in a closure.
 ///
 /// # Safety
 /// Any thread may call the function with `ctx`, for as long as the result exists.
@@ -89,15 +89,16 @@ pub(super) unsafe fn closure(
 /// # Safety
 /// The type is `repr(C)`, its first field is a `usize`, and all fields may be 0.
 pub(super) unsafe trait Growing: Copy {
-    /// Where its last field ends: use `end_of!`.
+    /// The offset at which the last field ends. Compute it with `end_of!`.
     const END: usize;
 
-    /// An older caller's `struct_size` would cover padding at the end, and a later field there would be read from garbage.
+    /// Asserts that the struct has no trailing padding. An older caller's `struct_size` would cover that padding, so a
+    /// field that is later added there would be read from uninitialized bytes.
     const HAS_NO_PADDING_AT_END: () =
         assert!(Self::END == size_of::<Self>(), "the last field must end the struct");
 }
 
-/// Where a field of `Self` ends.
+/// Returns the offset at which a field of `Self` ends.
 macro_rules! end_of {
     ($field:ident) => {
         std::mem::offset_of!(Self, $field) + $crate::ffi::arguments::size_of_field(|it: &Self| &it.$field)
@@ -109,7 +110,7 @@ pub(super) const fn size_of_field<T, F>(_: fn(&T) -> &F) -> usize {
     size_of::<F>()
 }
 
-/// Reads options. NULL means 0 in all fields, and so do fields that the caller does not know.
+/// Copies the caller's options. Fields that the caller's version of the struct lacks are 0, as are all fields for NULL.
 ///
 /// # Safety
 /// The pointer is NULL, or refers to a struct of the size in its first field.
@@ -135,7 +136,7 @@ pub(super) unsafe fn options<T: Growing>(pointer: *const T) -> Result<T> {
     Ok(options)
 }
 
-/// Where a struct that may grow goes: the fields that the caller knows.
+/// An output parameter for a `Growing` struct, of which only the caller's `struct_size` bytes are written.
 pub(super) struct GrowingOutput<T> {
     pointer: *mut T,
     size: usize,
@@ -156,7 +157,8 @@ impl<T: Growing> GrowingOutput<T> {
         let first = size_of::<usize>();
         let known = self.size.min(size_of::<T>());
         let to = self.pointer.cast::<u8>();
-        // SAFETY: `new` has promised that the struct has `size` bytes, and `struct_size` that these are more than `first`.
+        // SAFETY: the caller of `new` has guaranteed that the struct has `size` bytes, and `struct_size` has checked
+        // that `size` exceeds `first`.
         unsafe {
             std::ptr::copy_nonoverlapping(
                 (&raw const *value).cast::<u8>().add(first),
@@ -170,9 +172,9 @@ impl<T: Growing> GrowingOutput<T> {
 
 fn struct_size<T: Growing>(pointer: *const T) -> Result<usize> {
     let () = T::HAS_NO_PADDING_AT_END;
-    // SAFETY: the callers' callers promise a struct that begins with its size.
+    // SAFETY: `options` and `GrowingOutput::new` require a struct that begins with its size, and have excluded NULL.
     let size = unsafe { pointer.cast::<usize>().read() };
-    // No struct will ever be that large: what is there was not initialised.
+    // No version of any struct has a size outside this range, so such a value means that the field was not set.
     if (size_of::<usize>() * 2..4096).contains(&size) {
         Ok(size)
     } else {

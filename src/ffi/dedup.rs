@@ -14,7 +14,8 @@ use std::mem::MaybeUninit;
 use std::time::Duration;
 
 /// Stores each message once per time window, and decides when its publish may be confirmed. One deduplicator serves all
-/// queues, on one thread at a time. Every publish gets exactly one answer, and nothing else tells you whether to confirm.
+/// queues, on one thread at a time. Every publish gets exactly one answer, and nothing else tells you whether to
+/// confirm.
 ///
 /// 1. When a message arrives, call qc_dedup_key_of() and qc_dedup_arrive().
 /// 2. If the publish has needs_backpressure, wait until there is room for the message.
@@ -35,8 +36,8 @@ pub struct qc_dedup_options {
     /// qc_dedup_begin_write() of messages that have an ID while the statistic room is 0.
     pub max_ids: u64,
     /// 1 makes qc_dedup_key_of() ignore the body, as Redis and NATS do. A retry is then recognized even if its body has
-    /// changed, but a different message that reuses an ID is confirmed and dropped. Changing this option changes the keys,
-    /// so the retries of earlier messages are then stored again.
+    /// changed, but a different message that reuses an ID is confirmed and dropped. Changing this option changes the
+    /// keys, so the retries of earlier messages are then stored again.
     pub id_alone: u32,
     /// 1 keeps the value of each write for the answers to later duplicates, for 8 more bytes per ID.
     pub remember_values: u32,
@@ -60,8 +61,8 @@ pub struct qc_dedup_publish {
     pub needs_backpressure: i32,
 }
 
-/// The duty to store one message, which ends with qc_dedup_stored() or qc_dedup_reject(). Copy it freely, also to your
-/// writer's thread, but change only its value.
+/// A write that you must make, and then report with qc_dedup_stored() or qc_dedup_reject(). Copy it freely, also to
+/// your writer's thread, but change only its value.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_dedup_write {
@@ -70,14 +71,15 @@ pub struct qc_dedup_write {
     pub value: u64,
     /// Pass this to qc_dedup_reject() if the write fails.
     pub publish: qc_dedup_publish,
-    /// For a store that saves keys in a format of its own instead of receipts. It is all zeros if the message has no ID.
+    /// For a store that saves keys in a format of its own instead of receipts. It is all zeros if the message has no
+    /// ID.
     pub key: qc_key,
     /// This field and the next belong to the library.
     pub fingerprint: u64,
     pub seal: u64,
 }
 
-/// The end of one publish.
+/// The outcome of one publish, which tells you whether to confirm it.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_dedup_answer {
@@ -85,8 +87,8 @@ pub struct qc_dedup_answer {
     pub token: u64,
     /// The connection that you passed with it.
     pub connection: u64,
-    /// The value of the message's write. For a duplicate, it is that of the original with the option remember_values, and
-    /// otherwise 0.
+    /// The value of the message's write. For a duplicate, it is that of the original with the option remember_values,
+    /// and otherwise 0.
     pub value: u64,
     /// If this is 1, confirm the publish, because it or another copy has been stored. Otherwise reject it, unless its
     /// connection is closed.
@@ -145,8 +147,8 @@ pub(super) struct Published {
     room: AtomicU64,
     unanswered: AtomicU64,
     pending_writes: AtomicU64,
-    /// When the oldest pending write began, or a number beyond 32 bits if there is none. The reader computes the age, so
-    /// that it keeps growing while the deduplicator's thread is stuck.
+    /// When the oldest pending write began, or a number beyond 32 bits if there is none. The reader computes the age,
+    /// so that it keeps growing while the deduplicator's thread is stuck.
     oldest_write: AtomicU64,
     duplicates: AtomicU64,
     refused: AtomicU64,
@@ -165,7 +167,8 @@ impl Opaque for qc_dedup {
         to.room.store(stats.room, Relaxed);
         to.unanswered.store(stats.unanswered, Relaxed);
         to.pending_writes.store(stats.pending_writes, Relaxed);
-        // With `Release` and `Acquire`, the reader's clock cannot show an earlier time than this, which would wrap around.
+        // With `Release` and `Acquire`, the reader's clock cannot show an earlier time than this, which would wrap
+        // around.
         to.oldest_write.store(dedup.oldest_write().map_or(u64::MAX, u64::from), Release);
         to.duplicates.store(stats.duplicates, Relaxed);
         to.refused.store(stats.refused, Relaxed);
@@ -242,7 +245,7 @@ impl Sink for Buffer<'_> {
 }
 
 /// Creates a deduplicator that remembers each message for window_ns after it has been stored. The window must be from 1
-/// second to 400 days. Any thread.
+/// second to 400 days. Any thread may call it.
 ///
 /// secret is 16 random bytes that clients never see, so that they cannot construct two messages with one key. Generate
 /// it once with getrandom(), store it and share it among replicas, because keys and receipts depend on it.
@@ -265,7 +268,7 @@ pub unsafe extern "C" fn qc_dedup_create(
     })
 }
 
-/// Destroys a deduplicator, in a time that grows with its size. Publishes that are still open get no answer.
+/// Destroys a deduplicator, in a time that grows with its size. Unanswered publishes never get an answer.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_destroy(dedup: *mut qc_dedup) {
     // SAFETY: the top of the header requires valid pointers.
@@ -279,9 +282,9 @@ pub unsafe extern "C" fn qc_dedup_destroy(dedup: *mut qc_dedup) {
 /// producer is a name that the producer keeps when it reconnects, and may be empty if IDs are unique within the queue.
 /// Leave out of the body any header that changes in a retry, such as a timestamp.
 ///
-/// The result is the same in all versions. Starting with the secret, it applies qc_key_from_bytes() to the queue, to the
-/// producer unless that is empty, to the ID, and to the body unless the option id_alone is set. Each result is the secret
-/// of the next step.
+/// The result is the same in all versions. Starting with the secret, it applies qc_key_from_bytes() to the queue, to
+/// the producer unless that is empty, to the ID, and to the body unless the option id_alone is set. Each result is the
+/// secret of the next step.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_key_of(
     dedup: *mut qc_dedup,
@@ -306,12 +309,12 @@ pub unsafe extern "C" fn qc_dedup_key_of(
     }
 }
 
-/// Registers a publish, whose token comes back in exactly one answer. Call it as soon as the message arrives, and before
-/// backpressure, because a long wait could outlast the window. Then pass *out to qc_dedup_begin_write().
+/// Registers a publish, whose token comes back in exactly one answer. Call it as soon as the message arrives, and
+/// before backpressure, because a long wait could outlast the window. Then pass *out to qc_dedup_begin_write().
 ///
 /// key is from qc_dedup_key_of() or a derivation of your own. connection is any number that you later pass to
-/// qc_dedup_close(). token is yours, for example a delivery tag or a pointer. If this call fails, which only misuse or a
-/// lack of memory can cause, there is no answer, so reject the message yourself.
+/// qc_dedup_close(). token is yours, for example a delivery tag or a pointer. If this call fails, which only misuse or
+/// a lack of memory can cause, there is no answer, so reject the message yourself.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_arrive(
     dedup: *mut qc_dedup,
@@ -329,8 +332,9 @@ pub unsafe extern "C" fn qc_dedup_arrive(
     }
 }
 
-/// Call it once the message has passed backpressure. If it returns QC_OK, store the message together with its receipt,
-/// and then call qc_dedup_stored() or qc_dedup_reject(), even if the connection has closed meanwhile.
+/// Decides whether a message has to be written. Call it once the message has passed backpressure. After QC_OK, store
+/// the message together with its receipt, and then call qc_dedup_stored() or qc_dedup_reject(), even if the connection
+/// has closed meanwhile.
 ///
 /// QC_ERR_NOT_FOUND is routine, and means only that there is nothing to write, so drop the message and release its
 /// bytes. Neither confirm nor reject it yourself, because its answer does that. The publish may be a duplicate, but it
@@ -351,12 +355,13 @@ pub unsafe extern "C" fn qc_dedup_begin_write(
     }
 }
 
-/// Makes the receipt for the writes of one transaction, and sets *size to its length. Commit it in that same transaction,
-/// keep it for at least the window, and pass it to qc_dedup_load() after a restart or at a replica. Any thread.
+/// Makes the receipt for the writes of one transaction, and sets *size to its length. Commit it in that same
+/// transaction, keep it for at least the window, and pass it to qc_dedup_load() after a restart or at a replica. Any
+/// thread may call it.
 ///
 /// A capacity of QC_DEDUP_RECEIPT_BYTES(count) is always enough. The size is 0 if no message has an ID. The receipt
-/// records the present time, from which the window counts after a restart, so make a new one whenever you retry or split
-/// the transaction.
+/// records the present time, from which the window counts after a restart, so make a new one whenever you retry or
+/// split the transaction.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_receipt(
     writes: *const qc_dedup_write,
@@ -386,8 +391,8 @@ pub unsafe extern "C" fn qc_dedup_stored(dedup: *mut qc_dedup, write: *const qc_
     unsafe { call_alone("dedup", dedup, |dedup| dedup.stored(input("write", write)?.checked()?)) }
 }
 
-/// Rejects a publish whose write has failed, along with the copies that were waiting for that write, or one that you turn
-/// down without a write. A retry is then accepted. If the publish already has an answer, that one stands.
+/// Rejects a publish whose write has failed, along with the copies that were waiting for that write, or one that you
+/// turn down without a write. A retry is then accepted. If the publish already has an answer, that one stands.
 ///
 /// Call it only if the message is certainly not in the store. A write that times out may still have committed, and the
 /// producer's retry would be stored as well, so repeat such a write idempotently instead.
@@ -397,8 +402,8 @@ pub unsafe extern "C" fn qc_dedup_reject(dedup: *mut qc_dedup, publish: qc_dedup
     unsafe { call_alone("dedup", dedup, |dedup| dedup.reject(publish)) }
 }
 
-/// Takes the next answer. If none is ready, it returns QC_ERR_NOT_FOUND, and leaves qc_last_error() as it was. Take them
-/// all at the end of each event that has used the deduplicator.
+/// Takes the next answer. If none is ready, it returns QC_ERR_NOT_FOUND, and leaves qc_last_error() as it was. Take
+/// them all at the end of each event that has used the deduplicator.
 ///
 /// Answers come in the order of their outcomes, so a duplicate's can overtake that of an earlier message. If your
 /// protocol confirms in order or cumulatively, hold each answer until the connection's earlier ones have come.
@@ -432,8 +437,9 @@ pub unsafe extern "C" fn qc_dedup_next_answer(dedup: *mut qc_dedup, out: *mut qc
     if is_found { status } else { qc_status::QC_ERR_NOT_FOUND }
 }
 
-/// Call it when a connection closes. All of its publishes whose answers you have not taken get is_closed, so you may
-/// reuse its number at once. Those answers are ready now, except that a pending write still has to be reported first.
+/// Reports that a connection has closed. All of its publishes whose answers you have not taken get is_closed, so you
+/// may reuse its number at once. Those answers are ready now, except that a pending write still has to be reported
+/// first.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_close(dedup: *mut qc_dedup, connection: u64) -> qc_status {
     // SAFETY: the top of the header requires valid pointers, and one thread at a time.
@@ -452,8 +458,8 @@ pub unsafe extern "C" fn qc_dedup_tick(dedup: *mut qc_dedup) -> qc_status {
 /// receives the number of those that have not expired. Call it at startup before you accept messages, and at a replica
 /// whenever it has stored some. Loading an ID twice is harmless, and max_ids does not apply.
 ///
-/// Pass receipts oldest first, and many at a time if you can. One that is dated in the future, because the wall clock has
-/// been set back, counts as made with the next one in this call that is not, or else now.
+/// Pass receipts oldest first, and many at a time if you can. One that is dated in the future, because the wall clock
+/// has been set back, counts as made with the next one in this call that is not, or else now.
 ///
 /// QC_ERR_INVALID means that a receipt is corrupt, cut short or made with another secret. Nothing has been loaded then.
 /// After QC_ERR_NO_MEMORY, some IDs may have been loaded, and you can repeat the call.
@@ -477,8 +483,8 @@ pub unsafe extern "C" fn qc_dedup_load(
 /// *restored receives the number of those that have not expired. New programs use receipts and qc_dedup_load() instead.
 ///
 /// Pass the records oldest first. Each inserted_at is in nanoseconds since 1970, and a time in the future counts as the
-/// present. Records whose entry is not 0 are skipped, because their writes may not have finished, so clear it where
-/// you know that the message is stored. After QC_ERR_NO_MEMORY, some keys may have been restored, and you can repeat the
+/// present. Records whose entry is not 0 are skipped, because their writes may not have finished, so clear it where you
+/// know that the message is stored. After QC_ERR_NO_MEMORY, some keys may have been restored, and you can repeat the
 /// call.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_restore(
@@ -496,10 +502,10 @@ pub unsafe extern "C" fn qc_dedup_restore(
     }
 }
 
-/// Writes the next receipt of a snapshot, for a new replica or to compact a log of receipts, and sets *size to its length,
-/// or to 0 at the end. The capacity bounds the work of one call, and 64 KiB take well under a millisecond. Other calls may
-/// come in between. The snapshot has the IDs of all messages that were stored before the first call, and never one whose
-/// write is unfinished.
+/// Writes the next receipt of a snapshot, for a new replica or to compact a log of receipts, and sets *size to its
+/// length, or to 0 at the end. The capacity bounds the work of one call, and 64 KiB take well under a millisecond.
+/// Other calls may come in between. The snapshot has the IDs of all messages that were stored before the first call,
+/// and never one whose write is unfinished.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_save(
     dedup: *mut qc_dedup,
@@ -526,7 +532,8 @@ pub unsafe extern "C" fn qc_dedup_save(
     }
 }
 
-/// Returns the statistics. Any thread, also while another one uses the deduplicator.
+/// Writes the deduplicator's statistics to *out. Any thread may call it, even while another one is using the
+/// deduplicator.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_dedup_get_stats(dedup: *const qc_dedup, out: *mut qc_dedup_stats) -> qc_status {
     // SAFETY: the top of the header requires valid pointers.

@@ -20,27 +20,28 @@ pub struct qc_key {
 }
 
 /// Identifies a live message; 0 means none. Once the message is erased, calls no longer find its entry. Any other
-/// history refuses it too, except with a chance of one in 2^32. The number is reused only after the history has allocated
-/// 2^32 more blocks, which usually hold 64 to 1,024 messages each.
+/// history refuses it too, except with a chance of one in 2^32. The number is reused only after the history has
+/// allocated 2^32 more blocks, which usually hold 64 to 1,024 messages each.
 pub type qc_entry = u64;
 
-/// Options of a history. 0 is the default of all of them.
+/// The options of qc_history_create(). Zero-initialise the struct, because 0 selects the default of each field.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_history_options {
     pub struct_size: usize,
-    /// An insert beyond this many live messages fails with QC_ERR_FULL. 0: no limit.
+    /// The maximum number of live messages, beyond which an insert fails with QC_ERR_FULL, or 0 for no limit.
     pub max_live: u64,
-    /// Beyond this many erased messages that are remembered, the oldest are forgotten early. 0: no limit.
+    /// The maximum number of remembered keys, beyond which the oldest are forgotten early, or 0 for no limit.
     pub max_remembered: u64,
-    /// 0: random (from getrandom), since clients choose the keys. Set it for reproducible tests only.
+    /// The seed of the hash function. The default of 0 takes a random one from getrandom(), because clients choose the
+    /// keys and could otherwise cause collisions. Set it only for reproducible tests.
     pub hash_seed: u64,
     pub allocator: qc_allocator,
-    /// 1: a remembered key keeps its value, for 8 more bytes. So a duplicate names its original.
+    /// If nonzero, a remembered key keeps its value, for 8 more bytes, so that a duplicate can identify its original.
     pub remember_values: u64,
 }
 
-// SAFETY: the struct begins with its size, has and 0 is valid for all fields.
+// SAFETY: the struct begins with its size, and 0 is valid for all fields.
 unsafe impl Growing for qc_history_options {
     const END: usize = end_of!(remember_values);
 }
@@ -62,7 +63,7 @@ pub enum qc_presence {
 pub struct qc_lookup {
     /// The live message with this key, old or new; 0 if there is none.
     pub entry: qc_entry,
-    /// Its value; with remember_values also that of a remembered key. Otherwise 0.
+    /// The value of the live message, or with remember_values, of the remembered key. Otherwise, it is 0.
     pub value: u64,
     /// What the history knew before the call. qc_history_insert() has added the message if this is QC_ABSENT;
     /// otherwise it is a duplicate. QC_LIVE means that the original is still live. If you erase each key when its write
@@ -77,14 +78,14 @@ pub struct qc_record {
     pub key: qc_key,
     /// Your value; 0 if the message is remembered, unless remember_values is set.
     pub value: u64,
-    /// When its window started. Up to a millionth of the window later than what you have passed; more if
-    /// the window had already ended then.
+    /// The start of the message's window. It can be later than the time that you passed by up to a millionth of the
+    /// window, or by more if the window had already ended at the insertion.
     pub inserted_at: i64,
-    /// 0: the message was erased and is remembered.
+    /// The entry of a live message, or 0 if the message was erased and is only remembered.
     pub entry: qc_entry,
 }
 
-/// Statistics of a history.
+/// A snapshot of a history's statistics, which qc_history_get_stats() fills in.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct qc_history_stats {
@@ -95,7 +96,7 @@ pub struct qc_history_stats {
     pub remembered: u64,
     /// Keys that were removed before their window had ended, because of max_remembered.
     pub forgotten_early: u64,
-    /// Memory in use.
+    /// The memory in use, in bytes.
     pub bytes: u64,
     /// The most entries that one call has ever moved in memory.
     pub max_moved: u64,
@@ -151,8 +152,9 @@ fn entry_of(entry: qc_entry) -> Result<Entry> {
     Entry::from_bits(entry).ok_or(Error::NotFound { argument: "entry", value: 0 })
 }
 
-/// Makes a key from an ID of size bytes: its SipHash-2-4 with 128 bits, the same in all versions and on all
-/// processors. secret is 16 random bytes that clients never see; keep it as long as the keys. Any thread.
+/// Derives a key from an ID of size bytes, and writes it to *out. The key is the ID's 128-bit SipHash-2-4, and is the
+/// same in all versions and on all CPUs. secret is 16 random bytes that clients never see; keep it for as long as the
+/// keys. Any thread may call it.
 ///
 /// If IDs are unique only per queue, first hash the queue's name, and use the result as the secret for its IDs. Repeat
 /// that with the producer's name if they are unique only per producer. Do not deduplicate messages without an ID, or
@@ -164,15 +166,15 @@ pub unsafe extern "C" fn qc_key_from_bytes(
     secret: *const qc_key,
     out: *mut qc_key,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers.
     call(|| unsafe {
         let bytes = key_from_bytes(array("id", id.cast(), size)?, &input("secret", secret)?.bytes);
         Ok(Output::new("out", out)?.write(qc_key { bytes }))
     })
 }
 
-/// Creates a history that remembers keys for window_ns after their insertion; with 0, only while they are
-/// live. The window is capped at 2^55 ns (417 days). Any thread.
+/// Creates a history that remembers keys for window_ns after their insertion, and writes it to *out. With a window of
+/// 0, keys are known only while they are live. The window is capped at 2^55 ns (417 days). Any thread may call it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_create(
     window_ns: i64,
@@ -180,7 +182,7 @@ pub unsafe extern "C" fn qc_history_create(
     out: *mut *mut qc_history,
 ) -> qc_status {
     call(|| {
-        // SAFETY: as the top of the header says.
+        // SAFETY: the top of the header requires valid pointers.
         let out = unsafe { Output::new("out", out) }?;
         // SAFETY: as above.
         let options: qc_history_options = unsafe { self::options(options) }?;
@@ -197,13 +199,16 @@ pub unsafe extern "C" fn qc_history_create(
 /// and then qc_history_gc() until there is no more to do.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_destroy(history: *mut qc_history) {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe { destroy("history", history) };
 }
 
-/// Inserts a message unless its key is a duplicate: live, or inserted less than a window ago. value is yours:
-/// a number or a pointer. Its window starts at inserted_at or now, whichever is earlier. Also removes a few
-/// expired keys, even if it fails. QC_ERR_FULL: max_live is reached.
+/// Inserts a message unless its key is a duplicate, which means that it is live or was inserted less than a window ago.
+/// *out tells which was the case. value is any number or pointer of yours. The message's window starts at inserted_at
+/// or now, whichever is earlier.
+///
+/// Fails with QC_ERR_FULL if the history has max_live live messages. Each call also removes a few expired keys, even if
+/// it fails.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_insert(
     history: *mut qc_history,
@@ -213,7 +218,7 @@ pub unsafe extern "C" fn qc_history_insert(
     now: i64,
     out: *mut qc_lookup,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let (key, out) = (input("key", key)?, Output::new("out", out)?);
@@ -223,7 +228,8 @@ pub unsafe extern "C" fn qc_history_insert(
     }
 }
 
-/// Same as qc_history_insert(), but a remembered key becomes live again. For replicas and recovery.
+/// Inserts a message like qc_history_insert(), except that a remembered key becomes live again. Use it at replicas and
+/// during recovery.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_readmit(
     history: *mut qc_history,
@@ -233,7 +239,7 @@ pub unsafe extern "C" fn qc_history_readmit(
     now: i64,
     out: *mut qc_lookup,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let (key, out) = (input("key", key)?, Output::new("out", out)?);
@@ -256,27 +262,27 @@ pub unsafe extern "C" fn qc_history_readmit(
 /// Fails with QC_ERR_NOT_FOUND if the key is not live, or the entry is from another history.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_erase(history: *mut qc_history, entry: qc_entry) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe { call_alone("history", history, |history| history.erase(entry_of(entry)?)) }
 }
 
 /// Removes a live message without remembering it. After a failed write, prefer qc_history_forget_key().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_forget(history: *mut qc_history, entry: qc_entry) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe { call_alone("history", history, |history| history.forget(entry_of(entry)?)) }
 }
 
 /// Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed. It works
 /// even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too, or it
-/// returns after a restart. *out is what was known of the key.
+/// returns after a restart. *out receives what the history knew of the key.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_forget_key(
     history: *mut qc_history,
     key: *const qc_key,
     out: *mut qc_lookup,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let (key, out) = (input("key", key)?, Output::new("out", out)?);
@@ -285,7 +291,8 @@ pub unsafe extern "C" fn qc_history_forget_key(
     }
 }
 
-/// Looks up a key. With now = QC_NO_TIME it is found until it has been removed, expired or not.
+/// Looks up a key, and writes the result to *out. If now is QC_NO_TIME, an expired key is found too, until a cleanup
+/// has removed it.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_find(
     history: *mut qc_history,
@@ -293,7 +300,7 @@ pub unsafe extern "C" fn qc_history_find(
     now: i64,
     out: *mut qc_lookup,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         read_alone("history", history, |history| {
             let (key, out) = (input("key", key)?, Output::new("out", out)?);
@@ -307,13 +314,15 @@ pub unsafe extern "C" fn qc_history_find(
 /// soon as you know the key, and do other work before the insert.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_prefetch(history: *mut qc_history, key: *const qc_key) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe { call_alone("history", history, |history| Ok(history.prefetch(&input("key", key)?.bytes))) }
 }
 
-/// Inserts messages in order, with inserted_at = now. values may be NULL: 0 for all. A batch takes about half
-/// the time of single calls, since its cache misses overlap. It stops at the first error: *done messages have
-/// succeeded then, and only their results are written.
+/// Inserts messages in order, as qc_history_insert() does with an inserted_at of now. values may be NULL, which gives
+/// every message the value 0. A batch takes about half the time of single calls, because its cache misses overlap.
+///
+/// The call stops at the first error. *done receives the number of messages that have succeeded, and only their results
+/// are written.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_insert_batch(
     history: *mut qc_history,
@@ -324,7 +333,7 @@ pub unsafe extern "C" fn qc_history_insert_batch(
     out: *mut qc_lookup,
     done: *mut usize,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let done = Output::new("done", done)?;
@@ -343,8 +352,8 @@ pub unsafe extern "C" fn qc_history_insert_batch(
     }
 }
 
-/// Erases messages in order, as qc_history_erase() does. Stops at the first error: *done messages have been
-/// erased then.
+/// Erases messages in order, as qc_history_erase() does. The call stops at the first error, and *done receives the
+/// number of messages that it has erased.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_erase_batch(
     history: *mut qc_history,
@@ -352,7 +361,7 @@ pub unsafe extern "C" fn qc_history_erase_batch(
     count: usize,
     done: *mut usize,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let (entries, done) = (array("entries", entries, count)?, Output::new("done", done)?);
@@ -368,12 +377,12 @@ pub unsafe extern "C" fn qc_history_erase_batch(
     }
 }
 
-/// Returns the live message after another one, in the order of insertion; the first one after 0; and 0 at the
-/// end. Other calls may come in between. The other message need not be live any more.
+/// Returns the live message that follows entry in insertion order, or 0 at the end. Pass 0 to get the first one. You
+/// may make other calls during the iteration, and entry need not be live any more.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_next(history: *mut qc_history, entry: qc_entry) -> qc_entry {
     let mut next = 0;
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         read_alone("history", history, |history| {
             next = history.next(Entry::from_bits(entry)).map_or(0, Entry::to_bits);
@@ -383,14 +392,14 @@ pub unsafe extern "C" fn qc_history_next(history: *mut qc_history, entry: qc_ent
     next
 }
 
-/// Returns a live message.
+/// Writes the record of a live message to *out. Fails with QC_ERR_NOT_FOUND if the entry is not live.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_get(
     history: *mut qc_history,
     entry: qc_entry,
     out: *mut qc_record,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         read_alone("history", history, |history| {
             let out = Output::new("out", out)?;
@@ -400,16 +409,18 @@ pub unsafe extern "C" fn qc_history_get(
     }
 }
 
-/// Returns up to capacity messages, live and remembered, in the order of insertion. Start with *position = 0.
-/// A *count of 0 is the end. Other calls may come in between: a message that is there all the time is returned, once.
+/// Writes up to capacity records of live and remembered messages to out, in insertion order, and their number to
+/// *count. Set *position to 0 before the first call; a *count of 0 marks the end. You may make other calls in between:
+/// a message that exists throughout is returned exactly once.
 ///
 /// The scan also returns messages that are inserted meanwhile, so under traffic it may never end. To take a snapshot,
 /// add up live and remembered from qc_history_get_stats() before the first call, and stop after that many records,
 /// because the messages that existed then come first. Do not call qc_history_readmit() or qc_history_restore() during
 /// the scan, since they can move a remembered key to the end.
 ///
-/// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that was never
-/// stored counts as a duplicate there. If you erase keys at the commit, those are the records whose entry is not 0.
+/// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that was
+/// never stored counts as a duplicate there. If you erase keys at the commit, those are the records whose entry is not
+/// 0.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_scan(
     history: *mut qc_history,
@@ -418,7 +429,7 @@ pub unsafe extern "C" fn qc_history_scan(
     capacity: usize,
     count: *mut usize,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         read_alone("history", history, |history| {
             write_records(position, out, capacity, count, |at| history.scan(at))
@@ -426,13 +437,16 @@ pub unsafe extern "C" fn qc_history_scan(
     }
 }
 
-/// Remembers the keys of records from qc_history_scan() for the rest of their windows, after a restart. old_now
-/// is the present on the clock of the records: the time of the scan, plus what has passed since. Records of live
-/// messages become remembered too, so leave out those whose writes were unfinished. qc_history_readmit() makes the others
-/// live again. Expired records are skipped. A key that is live here stays so, and one that is remembered keeps the later
-/// window. After QC_ERR_NO_MEMORY some records may have been restored; the call can be repeated. At max_remembered,
-/// records of live messages are forgotten first, and then keys in the order in which they came here. So restore before
-/// the first insert, or the newest keys are lost.
+/// Remembers the keys of records from qc_history_scan() for the rest of their windows, typically after a restart.
+/// old_now is the current time on the clock of the records: the time of the scan, plus the time that has passed since.
+///
+/// Records of live messages become remembered too, so leave out those whose writes were unfinished.
+/// qc_history_readmit() makes the others live again. Expired records are skipped. A key that is already live in this
+/// history stays live, and one that is already remembered keeps the later window.
+///
+/// At max_remembered, the records of live messages are forgotten first, and then keys in the order in which they
+/// entered this history. So restore before the first insert, or the newest keys are lost. After QC_ERR_NO_MEMORY, some
+/// records may have been restored, and you can repeat the call.
 ///
 /// For keys that you have saved yourself, set key, inserted_at and, with remember_values, value in a zeroed record.
 #[unsafe(no_mangle)]
@@ -443,7 +457,7 @@ pub unsafe extern "C" fn qc_history_restore(
     old_now: i64,
     now: i64,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let records = array("records", records, count)?;
@@ -452,9 +466,11 @@ pub unsafe extern "C" fn qc_history_restore(
     }
 }
 
-/// The queue is purged: erases up to capacity live messages, oldest first, as qc_history_erase() does, and
-/// returns them. Start with *position = 0; *count = 0 is the end. Other calls may come in between: messages that
-/// are inserted after the first call stay.
+/// Erases up to capacity live messages, oldest first, as qc_history_erase() does, and writes their records to out and
+/// their number to *count. Use it when a queue is purged.
+///
+/// Set *position to 0 before the first call; a *count of 0 marks the end. You may make other calls in between, and
+/// messages that are inserted after the first call stay live.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_purge(
     history: *mut qc_history,
@@ -463,7 +479,7 @@ pub unsafe extern "C" fn qc_history_purge(
     capacity: usize,
     count: *mut usize,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             write_records(position, out, capacity, count, |at| history.purge(at))
@@ -474,7 +490,7 @@ pub unsafe extern "C" fn qc_history_purge(
 /// Fills an array with the records of a scan or a purge.
 ///
 /// # Safety
-/// Each pointer is NULL or valid; `out` for `capacity` records.
+/// Each pointer is NULL or valid, and `out` has room for `capacity` records.
 unsafe fn write_records(
     position: *mut u64,
     out: *mut qc_record,
@@ -502,8 +518,8 @@ unsafe fn write_records(
 /// memory to free. removed and more may be NULL.
 ///
 /// Call it from a timer on every history, because occasional inserts remove too few keys after a burst. Repeat the call
-/// until *more is 0 or a few milliseconds have passed, since one call per tick falls behind too. If no message has arrived
-/// since the last call, or for a window, it also frees the memory that is kept for the next burst.
+/// until *more is 0 or a few milliseconds have passed, since one call per tick falls behind too. If no message has
+/// arrived since the last call, or for a window, it also frees the memory that is kept for the next burst.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_gc(
     history: *mut qc_history,
@@ -512,7 +528,7 @@ pub unsafe extern "C" fn qc_history_gc(
     removed: *mut usize,
     more: *mut i32,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             let cleaned = history.gc(now, max);
@@ -527,7 +543,7 @@ pub unsafe extern "C" fn qc_history_gc(
 /// inserts and by qc_history_gc(). Delete your saved keys too, or they return after a restart.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_clear(history: *mut qc_history) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe {
         call_alone("history", history, |history| {
             history.clear();
@@ -536,23 +552,23 @@ pub unsafe extern "C" fn qc_history_clear(history: *mut qc_history) -> qc_status
     }
 }
 
-/// Changes the window, for the stored keys too. Keys that have been removed do not come back.
+/// Changes the window, including that of the existing keys. Keys that have already been removed are not restored.
 ///
-/// A key that was added with a time before its window may have been stored with a later one. A longer window can
+/// A key whose window had already ended at its insertion may have been stored with a later time. A longer window can
 /// make such a key recent again, so set the window before you recover old messages.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_set_window(history: *mut qc_history, window_ns: i64) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers, and one thread at a time.
     unsafe { call_alone("history", history, |history| history.set_window(window_ns)) }
 }
 
-/// Returns statistics. Any thread, also while another one uses the history.
+/// Writes the history's statistics to *out. Any thread may call it, even while another one is using the history.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_get_stats(
     history: *const qc_history,
     out: *mut qc_history_stats,
 ) -> qc_status {
-    // SAFETY: as the top of the header says.
+    // SAFETY: the top of the header requires valid pointers.
     let result = unsafe { published("history", history) }.and_then(|stats| {
         // SAFETY: as above.
         let bytes = unsafe { bytes("history", history) }?;

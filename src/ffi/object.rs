@@ -1,9 +1,8 @@
-//! What a pointer like `qc_history *` refers to, and what every call checks.
+//! The object behind a C handle such as `qc_history *`, and the checks around every call.
 //!
-//! Each object begins with a tag, which tells its type and is 0 after `destroy`, and with a state. So a call
-//! notices most cases of wrong use: NULL, a destroyed object, one of another type, two threads at once, a
-//! call from inside a callback. This is a safety net, not a promise: memory that was freed can contain
-//! anything.
+//! Each object begins with a state, and with a tag that identifies its type and that `destroy` sets to 0. A call
+//! therefore detects most misuse: NULL, a destroyed object, an object of another type, two threads at once, or a call
+//! from inside a callback. The detection is not guaranteed, because freed memory can contain anything.
 
 use super::common::{fail, qc_status};
 use crate::error::{Error, Result};
@@ -16,15 +15,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// A type that C programs know by name only, and the Rust type behind it.
 pub(super) trait Opaque: 'static {
     type Value;
-    /// What other threads may read while a call runs: statistics.
+    /// The data that other threads may read during a call, such as statistics.
     type Published: Default;
-    /// Different for each type.
+    /// Identifies the type, so it must be unique.
     const TAG: u32;
     /// Updates the statistics at the end of a call.
     fn publish(value: &Self::Value, published: &Self::Published);
 }
 
-// What all calls need comes first, from the beginning of a cache line on.
+// The fields that every call reads come first, so that they share a cache line.
 #[repr(C, align(64))]
 pub(super) struct Object<O: Opaque> {
     tag: AtomicU32,
@@ -34,9 +33,9 @@ pub(super) struct Object<O: Opaque> {
     heap: Heap,
 }
 
-/// `Object::state`.
+/// The value of `Object::state` between calls.
 const IDLE: u32 = 0;
-/// A call is running that needs the object for itself.
+/// A call with exclusive access is in progress.
 const BUSY: u32 = 1;
 /// A call has panicked.
 const BROKEN: u32 = 2;
@@ -47,7 +46,7 @@ const IN_USE: &str = "is in use by another thread, or by the caller of this call
 /// Creates an object, and returns the pointer for the caller.
 #[inline(always)]
 pub(super) fn create<O: Opaque>(value: O::Value, heap: &Heap) -> Result<*mut O> {
-    // The memory comes first, so that the object is built in its place and not copied there.
+    // Allocate first, so that the object is built in place instead of being copied there.
     let memory = Box::try_new_uninit_in(heap.clone()).map_err(|_| Error::NoMemory)?;
     let object = Object::<O> {
         tag: AtomicU32::new(O::TAG),
@@ -109,13 +108,13 @@ pub(super) unsafe fn check_tag<T>(
     }
 }
 
-/// A function of its own, so that the compiler moves it out of the way of valid calls.
+/// This is a separate, cold function so that the compiler keeps it off the path of valid calls.
 #[cold]
 fn misuse(argument: &'static str, problem: &'static str) -> Error {
     Error::Misuse(argument, problem)
 }
 
-/// Runs a call that does not need an object.
+/// Runs a call that needs no exclusive access to an object, and converts its error or panic to a status.
 #[inline(always)]
 pub(super) fn call(body: impl FnOnce() -> Result<()>) -> qc_status {
     match catch_unwind(AssertUnwindSafe(body)) {
@@ -139,7 +138,7 @@ pub(super) unsafe fn call_alone<O: Opaque>(
     unsafe { call_and_publish(argument, pointer, true, body) }
 }
 
-/// Does the same for a call that changes nothing, and so no statistics.
+/// Runs a read-only call like `call_alone`, but does not publish the statistics afterwards.
 ///
 /// # Safety
 /// See `call_alone`.
@@ -167,14 +166,14 @@ unsafe fn call_and_publish<O: Opaque>(
         Ok(object) => object,
         Err(error) => return fail(error),
     };
-    // A load and a store, not an exchange: that would cost more than the rest of this function.
+    // Use a load and a store, because an atomic exchange would cost more than the rest of this function.
     match object.state.load(Relaxed) {
         IDLE => object.state.store(BUSY, Relaxed),
         BROKEN => return fail(Error::Internal),
         _ => return fail(misuse(argument, IN_USE)),
     }
-    // SAFETY: no other thread uses the object, as the caller promises, and no other call of this thread,
-    // since the state was IDLE.
+    // SAFETY: the caller guarantees that no other thread uses the object, and no outer call on this thread does,
+    // because the state was `IDLE`.
     let value = unsafe { &mut *object.value.get() };
     let result = catch_unwind(AssertUnwindSafe(|| match body(value) {
         Ok(()) => qc_status::QC_OK,
@@ -228,7 +227,7 @@ pub(super) unsafe fn bytes<O: Opaque>(argument: &'static str, pointer: *const O)
     unsafe { find(argument, pointer) }.map(|object| object.heap.bytes())
 }
 
-/// Destroys an object. NULL is ignored. Wrong use leaves the object as it is, for `qc_last_error` to tell.
+/// Destroys an object, and ignores NULL. After any other misuse, it destroys nothing, and sets `qc_last_error`.
 ///
 /// # Safety
 /// See `find`. Nobody uses the pointer any more.

@@ -61,7 +61,7 @@ impl Reply for Shared<qc_scheduler_task> {
     }
 }
 
-/// Starts a pool, or returns NULL if the system has no room for its threads. qc_read_pool_destroy() accepts this pool even
+/// Starts a pool, or returns NULL if its threads cannot be started. qc_read_pool_destroy() accepts this pool even
 /// on one of those threads, and then does not wait for them.
 #[unsafe(no_mangle)]
 pub extern "C" fn qc_scheduler_start(
@@ -84,7 +84,7 @@ pub unsafe extern "C" fn qc_scheduler_stop(pool: *mut qc_read_pool) -> qc_status
     call(|| Ok(unsafe { shared("pool", pool) }?.threads.stop()))
 }
 
-/// Returns NULL only if the pool is not valid.
+/// Creates a reader for one queue. Returns NULL only if the pool is not valid.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_scheduler_create_reader(
     pool: *mut qc_read_pool,

@@ -17,7 +17,7 @@ const TAG: u32 = 0x7163_0002;
 /// Replaces `TAG` when a call has panicked, and may have left the tracker inconsistent.
 const BROKEN_TAG: u32 = 0x7163_0102;
 
-/// The broker's reference, lent to a call. It must not be used once a callback could have destroyed the tracker.
+/// The broker's reference, borrowed for one call. It must not be used once a callback could have destroyed the tracker.
 pub(super) type Borrowed = ManuallyDrop<Shared<Usage>>;
 
 /// Returns the pointer that the broker will own.

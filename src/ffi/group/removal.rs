@@ -12,14 +12,14 @@ use crate::group::Group;
 /// drops it from that page.
 ///
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
-/// body goes to qc_store.discard, even if its write is uncommitted; that write still requires qc_group_committed() or
-/// qc_group_aborted(). An uncommitted message is withdrawn as if it had been aborted, so in that case you may delete its
-/// row after the call.
+/// body goes to qc_store.discard, even if its write is uncommitted. That write still requires qc_group_committed() or
+/// qc_group_aborted(), but the queue treats the message as aborted in either case, so you may delete its row after this
+/// call.
 ///
 /// If the message is in flight and its body is still yours, the call writes its qc_message.user to *user, so free that
 /// body when the consumer is done. Otherwise it writes 0, and a sent body goes to qc_store.discard like a cached one.
-/// user must not be NULL. A removal does not count as an acknowledgement, so that expiry cannot make a hung consumer
-/// look healthy.
+/// user must not be NULL. A later qc_group_ack() does not find the message. A removal does not count as an
+/// acknowledgement, so that expiry cannot make a hung consumer look healthy.
 ///
 /// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
 /// for that rule and the common errors.

@@ -9,8 +9,8 @@ use std::ffi::{c_int, c_void};
 
 const IN_POOL_AS_COUNT: usize = QC_FETCH_IN_POOL as usize;
 
-/// Bare cursors must not use this type too. If they shared the cursor's code with groups, it would be inlined less, and
-/// each message would cost a tenth more instructions.
+/// The store of a group's queue. Bare cursors deliberately use another type: if they shared one instantiation of
+/// `Cursor` with groups, less of it would be inlined, and each message would cost a tenth more instructions.
 pub(in crate::ffi) struct QueueStore {
     /// Takes the place of `qc_store::struct_size`, so that it costs a queue without a pool no memory.
     pub pool: Option<Shared<Slot<KeyedQuery>>>,

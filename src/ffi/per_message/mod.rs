@@ -1,8 +1,8 @@
 //! The bodies of the tracker's calls that a broker makes for every message. `usage.rs` exports them.
 //!
-//! They chain the steps of `usage/per_message.rs` with tail calls, so that the common cases need no stack frame. That is why
-//! each step is a function that is never inlined, and why it is `extern "C"`: a call that could unwind cannot be a tail
-//! call. An unoptimized build makes no tail calls, and needs about 300 KiB of stack for a tree of 1,000 levels.
+//! They chain the steps of `usage/per_message.rs` with tail calls, so that the common cases need no stack frame. That
+//! is why each step is a function that is never inlined, and why it is `extern "C"`: a call that could unwind cannot be
+//! a tail call. An unoptimized build makes no tail calls, and needs about 300 KiB of stack for a tree of 1,000 levels.
 //!
 //! The steps take a level as a pointer, because the last one may run a callback that destroys the tracker. A reference
 //! argument would have to stay valid until its function returns.

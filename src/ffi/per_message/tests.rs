@@ -1,5 +1,5 @@
-//! Calls the exported functions as a C program would. Unlike such a program, these tests run under Miri, and do not fall back
-//! to `add_with_calls` under ThreadSanitizer.
+//! Calls the exported functions as a C program would. Unlike such a program, these tests run under Miri, and do not
+//! fall back to `add_with_calls` under ThreadSanitizer.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
 use super::*;
@@ -133,8 +133,8 @@ fn concurrent_changes_are_not_lost() {
     }
 }
 
-/// ThreadSanitizer and Miri report a race on the data unless the tracker orders the two threads. The change crosses no bound,
-/// because the wake-ups for that would order them anyway.
+/// ThreadSanitizer and Miri report a race on the data unless the tracker orders the two threads. The change crosses no
+/// bound, because the wake-ups for that would order them anyway.
 #[test]
 fn a_thread_that_sees_a_change_also_sees_the_writes_before_it() {
     struct Data(UnsafeCell<usize>);
@@ -167,7 +167,7 @@ fn a_callback_may_free_every_level_during_the_call() {
     enum Path {
         Totals,
         Shards,
-        /// Test builds always know the processor, so the exported functions never choose this one.
+        /// Test builds always know the CPU, so the exported functions never choose this one.
         WithCalls,
     }
 
