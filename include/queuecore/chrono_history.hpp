@@ -8,8 +8,9 @@
 namespace queuecore {
 inline namespace QUEUECORE_RELEASE {
 
-// A History whose calls also take the types of <chrono>: history.insert(key, value, Clock::now()), history.set_window(1min).
-// The clock must be monotonic. Records and statistics keep their numbers, which are nanoseconds since the clock's epoch.
+/// A History whose methods also accept the types of <chrono>, as in `history.insert(key, value, Clock::now())` and
+/// `history.set_window(1min)`. The clock must be monotonic. The times in records and statistics remain integers, in
+/// nanoseconds since the clock's epoch.
 template <typename V = std::uint64_t, typename Clock = std::chrono::steady_clock>
 class ChronoHistory : public History<V> {
     using Base = History<V>;
@@ -54,7 +55,7 @@ class ChronoHistory : public History<V> {
         return Base::template original<Small>(key, count(now));
     }
 
-    // old_now stays a number, like the times in the records: it may be from another clock.
+    // old_now remains an integer, like the times in the records, because it may come from another clock.
     using Base::restore;
     void restore(const qc_record* records, std::size_t size, std::int64_t old_now, Time now) {
         restore(records, size, old_now, count(now));

@@ -15,8 +15,8 @@ inline namespace QUEUECORE_RELEASE {
 /// Returns the receipt for the writes of one transaction. Commit it in that same transaction, keep it for at least the
 /// window, and pass it to Deduplicator::load() after a restart or at a replica. Any thread may call this.
 ///
-/// It is empty if no message has an ID. It records the present time, from which the window counts after a restart, so make
-/// a new one whenever you retry or split the transaction.
+/// It is empty if no message has an ID. It records the present time, from which the window counts after a restart, so
+/// make a new one whenever you retry or split the transaction.
 inline std::string receipt(const qc_dedup_write* writes, std::size_t count) {
     std::string bytes(QC_DEDUP_RECEIPT_BYTES(count), '\0');
     std::size_t size = 0;
@@ -35,7 +35,7 @@ class Deduplicator {
     static_assert(std::is_nothrow_move_constructible_v<Reply>, "moving a Reply must not throw, or its answer could be lost");
 
   public:
-    /// The end of one publish. Confirm it if `is_stored`, which includes duplicates. Otherwise reject it, unless
+    /// The outcome of one publish. Confirm it if `is_stored`, which includes duplicates. Otherwise reject it, unless
     /// `is_closed`. The fields are those of qc_dedup_answer.
     struct Answer {
         Reply reply;
@@ -43,10 +43,11 @@ class Deduplicator {
         bool is_stored, is_duplicate, is_refused, is_closed;
     };
 
-    /// Remembers each message for `window` after it has been stored. The window must be from 1 second to 400 days.
+    /// Creates a deduplicator that remembers each message for `window` after it has been stored. The window must be
+    /// from 1 second to 400 days.
     ///
-    /// `secret` is 16 random bytes that clients never see. Generate it once, store it and share it among replicas, because
-    /// keys and receipts depend on it.
+    /// `secret` is 16 random bytes that clients never see. Generate it once, store it and share it among replicas,
+    /// because keys and receipts depend on it.
     template <typename Rep, typename Period>
     Deduplicator(std::chrono::duration<Rep, Period> window, const qc_key& secret, qc_dedup_options options = {}) {
         options = detail::sized(options);
@@ -55,8 +56,8 @@ class Deduplicator {
         dedup_.reset(dedup);
     }
 
-    /// Returns the key of a message. Two messages are copies of each other if all four arguments are equal, but one with an
-    /// empty `id` is never a duplicate. qc_dedup_key_of() specifies the derivation.
+    /// Returns the key of a message. Two messages are copies of each other if all four arguments are equal, but one
+    /// with an empty `id` is never a duplicate. qc_dedup_key_of() specifies the derivation.
     ///
     /// `producer` is a name that the producer keeps when it reconnects, and may be empty if IDs are unique within the
     /// queue. Leave out of `body` any header that changes in a retry, such as a timestamp.
@@ -88,8 +89,8 @@ class Deduplicator {
     }
 
     /// Calls `submit(qc_dedup_write)` if the message has to be written. Store it together with its receipt(), and call
-    /// stored() or reject(), at once or later, even if the connection has closed meanwhile. If `submit` throws, this rejects
-    /// the publish and rethrows, so it must throw only if the message is not on its way to the store.
+    /// stored() or reject(), at once or later, even if the connection has closed meanwhile. If `submit` throws, this
+    /// rejects the publish and rethrows, so it must throw only if the message is not on its way to the store.
     ///
     /// If `submit` is not called, drop the message and release its bytes. Its answer comes all the same.
     template <typename Submit>
@@ -104,14 +105,14 @@ class Deduplicator {
         }
     }
 
-    /// Reports that a message and its receipt are durable. This starts its window, and answers the publish and all of its
-    /// copies, including those that still wait at backpressure.
+    /// Reports that a message and its receipt are durable. This starts its window, and answers the publish and all of
+    /// its copies, including those that still wait at backpressure.
     void stored(const qc_dedup_write& write) { detail::check(qc_dedup_stored(c_ptr(), &write)); }
 
     /// Rejects a write that has failed, along with the copies that were waiting for it. A retry is then accepted.
     ///
-    /// Call it only if the message is certainly not in the store. A write that times out may still have committed, and the
-    /// producer's retry would be stored as well, so repeat such a write idempotently instead.
+    /// Call it only if the message is certainly not in the store. A write that times out may still have committed, and
+    /// the producer's retry would be stored as well, so repeat such a write idempotently instead.
     void reject(const qc_dedup_write& write) { reject(write.publish); }
     /// Rejects a publish that you turn down without a write. If it already has an answer, that one stands.
     void reject(qc_dedup_publish publish) { detail::check(qc_dedup_reject(c_ptr(), publish)); }
@@ -127,33 +128,34 @@ class Deduplicator {
         return Answer{take(raw.token), raw.connection, raw.value, is_stored, is_duplicate, raw.is_refused != 0, raw.is_closed != 0};
     }
 
-    /// Call it when a connection closes. All of its publishes whose answers you have not taken get `is_closed`, so you may
-    /// reuse its number at once. Those answers are ready now, except that a pending write still has to be reported first.
+    /// Reports that a connection has closed. All of its publishes whose answers you have not taken get `is_closed`, so
+    /// you may reuse its number at once. Those answers are ready now, except that a pending write still has to be
+    /// reported first.
     void close(std::uint64_t connection) { detail::check(qc_dedup_close(c_ptr(), connection)); }
 
     /// Frees expired IDs, for at most about 3 ms. Call it every 10 to 100 ms.
     void tick() { detail::check(qc_dedup_tick(c_ptr())); }
 
-    /// Remembers the IDs in one or more concatenated receipts, oldest first, and returns how many have not expired. Call it at
-    /// startup before you accept messages, and at a replica whenever it has stored some. If a receipt is corrupt, cut short
-    /// or made with another secret, this throws and loads nothing. qc_dedup_load() has the details.
+    /// Remembers the IDs in one or more concatenated receipts, oldest first, and returns how many have not expired.
+    /// Call it at startup before you accept messages, and at a replica whenever it has stored some. If a receipt is
+    /// corrupt, cut short or made with another secret, this throws and loads nothing. qc_dedup_load() has the details.
     std::uint64_t load(std::string_view receipts) {
         std::uint64_t loaded = 0;
         detail::check(qc_dedup_load(c_ptr(), receipts.data(), receipts.size(), &loaded));
         return loaded;
     }
 
-    /// Remembers keys that you have saved in a format of your own, or as the records of a History, and returns how many have
-    /// not expired. Their times are nanoseconds since 1970. qc_dedup_restore() has the details.
+    /// Remembers keys that you have saved in a format of your own, or as the records of a History, and returns how many
+    /// have not expired. Their times are nanoseconds since 1970. qc_dedup_restore() has the details.
     std::uint64_t restore(const qc_record* records, std::size_t count) {
         std::uint64_t restored = 0;
         detail::check(qc_dedup_restore(c_ptr(), records, count, &restored));
         return restored;
     }
 
-    /// Returns the next receipt of a snapshot, or an empty string at the end. Start with a position of zeros. Other calls may
-    /// come in between. The snapshot has the IDs of all messages that were stored before the first call, and never one whose
-    /// write is unfinished.
+    /// Returns the next receipt of a snapshot, or an empty string at the end. Start with a position of zeros. Other
+    /// calls may come in between. The snapshot has the IDs of all messages that were stored before the first call, and
+    /// never one whose write is unfinished.
     std::string save(qc_dedup_position& position) const {
         std::string bytes(QC_DEDUP_RECEIPT_BYTES(1024), '\0');
         std::size_t size = 0;

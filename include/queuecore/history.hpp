@@ -11,12 +11,12 @@
 namespace queuecore {
 inline namespace QUEUECORE_RELEASE {
 
-// Makes a key from an ID of any length, the same in all versions and on all processors. `secret` is 16 random bytes that
-// clients never see; keep it as long as the keys.
-//
-// If IDs are unique only per queue, first hash the queue's name, and use the result as the secret for its IDs. Repeat
-// that with the producer's name if they are unique only per producer. Do not deduplicate messages without an ID, or
-// they would all be duplicates of the first.
+/// Derives a key from an ID of any length. The result is the same in all versions and on all CPUs. `secret` is 16
+/// random bytes that clients never see; keep it for as long as the keys.
+///
+/// If IDs are unique only per queue, first hash the queue's name, and use the result as the secret for its IDs. Repeat
+/// that with the producer's name if they are unique only per producer. Do not deduplicate messages without an ID, or
+/// they would all be duplicates of the first.
 inline qc_key key_from_bytes(std::string_view id, const qc_key& secret) {
     qc_key key;
     detail::check(qc_key_from_bytes(id.data(), id.size(), &secret, &key));
@@ -25,21 +25,24 @@ inline qc_key key_from_bytes(std::string_view id, const qc_key& secret) {
 
 namespace detail {
 
-// What is negative or no number stays invalid, and what is too long does not overflow.
+// Converts a window to nanoseconds. A negative or NaN duration becomes -1, which the library rejects, and a very long
+// one is capped so that it does not overflow.
 inline std::int64_t window_nanoseconds(std::chrono::duration<long double, std::nano> window) noexcept {
     return static_cast<std::int64_t>(window.count() >= 0 ? std::min(window.count(), 9e18L) : -1);
 }
 
 } // namespace detail
 
-// A map of live messages, each with a value of type V, that remembers erased ones for a time window. Times are nanoseconds;
-// ChronoHistory also takes time points and durations. To deduplicate publishes, use a Deduplicator, which is built on this
-// map and also handles pending writes, clocks and restarts.
-//
-// V is any type that can be moved. Small trivial types are stored in the history itself, others with `new`: the
-// allocator of the options and the statistics do not see these. Their destructors must not use the history.
-//
-// A history that was moved from can be assigned to or destroyed. Other calls throw, or find no message.
+/// A map of live messages, each with a value of type V, that remembers erased ones for a time window. Times are in
+/// nanoseconds; ChronoHistory also accepts time points and durations. To deduplicate publishes, use a Deduplicator,
+/// which is built on this map and also handles pending writes, clocks and restarts.
+///
+/// V is any movable type. Small trivial types are stored in the history itself. Others are allocated with `new`, so
+/// they bypass the allocator in the options and do not appear in the statistics. Their destructors must not use the
+/// history.
+///
+/// Only one thread at a time may use a history, except for stats(). A history that was moved from can be assigned to or
+/// destroyed; other calls throw, or find no message.
 template <typename V = std::uint64_t>
 class History {
     static constexpr bool is_inline = std::is_trivially_copyable_v<V> && std::is_default_constructible_v<V> && sizeof(V) <= 8;
@@ -48,23 +51,27 @@ class History {
     // A reference to the value, or a copy of a small one.
     using Reference = std::conditional_t<is_inline, const V, V&>;
 
-    // What the history knew of a key.
+    /// The result of a lookup or an insert.
     struct Lookup {
-        qc_entry entry = 0;              // the live message with this key, old or new; 0: none
-        qc_presence before = QC_ABSENT;  // before the call
+        qc_entry entry = 0;              // The live message with this key, old or new, or 0 if there is none.
+        qc_presence before = QC_ABSENT;  // What the history knew of the key before the call.
         bool added = false;
 
-        // The key is live or remembered, and nothing was added.
+        /// Returns whether the key was live or remembered, so that nothing was added.
         bool is_duplicate() const noexcept { return !added && before != QC_ABSENT; }
-        // The key is a duplicate of a message that is still live. If you erase each key when its write commits, that write may
-        // yet fail, so do not confirm the duplicate until it has its outcome.
+        /// Returns whether the key is a duplicate of a message that is still live. If you erase each key when its write
+        /// commits, that write may yet fail, so do not confirm the duplicate until it has its outcome.
         bool is_original_live() const noexcept { return before == QC_LIVE; }
-        // After an insert: the message is no duplicate, but there was no room for it. The producer may send it again.
+        /// After an insert, returns whether the message is not a duplicate but was refused because of `max_live`. The
+        /// producer may send it again.
         bool is_full() const noexcept { return !added && before == QC_ABSENT; }
     };
 
-    // Remembers keys for window_ns after their insertion; with 0, only while they are live. options.remember_values needs
-    // a trivial V of at most 8 bytes, since erase() destroys any other: std::invalid_argument.
+    /// Creates a history that remembers keys for `window_ns` after their insertion, or with 0, only while they are
+    /// live.
+    ///
+    /// Throws std::invalid_argument if `options.remember_values` is set and V is not a trivial type of at most 8 bytes,
+    /// because erase() destroys any other value.
     explicit History(std::int64_t window_ns, qc_history_options options = {}) {
         if (options.remember_values != 0 && !is_inline) {
             throw std::invalid_argument("remember_values needs a trivial value type of at most 8 bytes");
@@ -74,31 +81,33 @@ class History {
         detail::check(qc_history_create(window_ns, &options, &history));
         history_.reset(history);
     }
-    // The same with any duration: History<V> history{5min}.
+    /// Creates a history whose window is any duration, as in `History<V> history{5min}`.
     template <typename Rep, typename Period>
     explicit History(std::chrono::duration<Rep, Period> window, qc_history_options options = {})
         : History(detail::window_nanoseconds(window), options) {}
     History(History&&) noexcept = default;
     History& operator=(History&& other) noexcept {
-        // The old values go last: one of them may own `other`.
+        // Destroy the old values last, because one of them may own `other`.
         History old(std::move(other));
         history_.swap(old.history_);
         return *this;
     }
     ~History() { destroy_values(); }
 
-    // Adds a message unless its key is a duplicate. At max_live it is not added either: see is_full(). After std::move(value),
-    // the caller keeps a value that is not added, if V can be assigned.
+    /// Adds a message, unless its key is a duplicate or the history has `max_live` live messages. The result tells
+    /// which was the case. If a value that you have moved in is not added, it is moved back, provided that V is
+    /// move-assignable.
     Lookup insert(const qc_key& key, V&& value, std::int64_t now) { return insert(key, std::move(value), now, now); }
     Lookup insert(const qc_key& key, const V& value, std::int64_t now) { return insert(key, V(value), now, now); }
-    // Same as insert(), with a time for the start of the window.
+    /// Adds a message like the other overloads, with a window that starts at `inserted_at` if that is before `now`.
     Lookup insert(const qc_key& key, V&& value, std::int64_t inserted_at, std::int64_t now) {
         return add(qc_history_insert, key, value, inserted_at, now);
     }
     Lookup insert(const qc_key& key, const V& value, std::int64_t inserted_at, std::int64_t now) {
         return insert(key, V(value), inserted_at, now);
     }
-    // Same as insert(), but a remembered key becomes live again. For replicas and recovery.
+    /// Adds a message like insert(), except that a remembered key becomes live again. Use it at replicas and during
+    /// recovery.
     Lookup readmit(const qc_key& key, V&& value, std::int64_t inserted_at, std::int64_t now) {
         return add(qc_history_readmit, key, value, inserted_at, now);
     }
@@ -120,17 +129,18 @@ class History {
     bool erase(qc_entry entry) { return end(qc_history_erase, entry); }
     // Removes a live message without remembering it. Returns false if it is not live.
     bool forget(qc_entry entry) { return end(qc_history_forget, entry); }
-    // Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed. It works
-    // even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store too, or it
-    // returns after a restart. Returns false if the key is unknown.
+    // Removes a key, live or remembered, so that a retry is accepted. Call it when a message's write has failed. It
+    // works even if the key has been erased or purged meanwhile. If you have saved the key, delete it from your store
+    // too, or it returns after a restart. Returns false if the key is unknown.
     bool forget_key(const qc_key& key) {
         qc_lookup known;
         detail::check(qc_history_forget_key(history_.get(), &key, &known));
         if (known.before == QC_LIVE) destroy(known.value);
         return known.before != QC_ABSENT;
     }
-    // The queue is purged: erases up to `max` live messages, oldest first. Start with position = 0. Returns false at the
-    // end. Other calls may come in between: messages that are inserted after the first call stay.
+    /// Erases up to `max` live messages, oldest first, for a queue that is purged. Start with a `position` of 0, and
+    /// repeat the call until it returns false. You may make other calls in between, and messages that are inserted
+    /// after the first call stay live.
     bool purge(std::uint64_t& position, std::size_t max) {
         qc_record record;
         std::size_t count = 1;
@@ -141,19 +151,20 @@ class History {
         return count != 0;
     }
 
-    // Starts to load what insert() or find() needs for this key. Call it early, and do other work in between.
+    /// Starts to load the cache line that insert() or find() needs for this key. Call it early, and do other work in
+    /// between.
     void prefetch(const qc_key& key) const { detail::check(qc_history_prefetch(history_.get(), &key)); }
-    // Looks a key up. Call it before a producer waits for memory, since the key could expire during that wait.
-    // With now = QC_NO_TIME a key is found until it has been removed, expired or not.
+    /// Looks up a key. Call it before a producer waits for memory, because the key could expire during that wait. If
+    /// `now` is QC_NO_TIME, an expired key is found too, until a cleanup has removed it.
     Lookup find(const qc_key& key, std::int64_t now) const {
         qc_lookup found;
         detail::check(qc_history_find(history_.get(), &key, now, &found));
         return {found.entry, found.before, false};
     }
-    // The value of a live message.
+    /// Returns the value of a live message. Throws an Error with QC_ERR_NOT_FOUND if the entry is not live.
     Reference operator[](qc_entry entry) const { return load(get(entry).value); }
-    // The value of the message that a key is a duplicate of, live or remembered. Without options.remember_values, all bytes
-    // of a remembered one are 0.
+    /// Returns the value of the live or remembered message of which a key is a duplicate, or nothing if it is not a
+    /// duplicate. Without `options.remember_values`, all bytes of a remembered value are 0.
     template <typename Small = V>
     std::optional<Small> original(const qc_key& key, std::int64_t now) const {
         static_assert(History<Small>::is_inline, "only trivial values of at most 8 bytes can be remembered");
@@ -163,13 +174,13 @@ class History {
         return load(found.value);
     }
 
-    // How far a batch has come, and why it stopped.
+    /// The result of a batch call: how many messages it has processed, and why it has stopped.
     struct Batch {
         std::size_t done = 0;
-        qc_status status = QC_OK; // or QC_ERR_FULL, QC_ERR_NO_MEMORY, QC_ERR_NOT_FOUND
+        qc_status status = QC_OK; // QC_OK, or else QC_ERR_FULL, QC_ERR_NO_MEMORY or QC_ERR_NOT_FOUND.
     };
-    // Adds messages in order, in about half the time of single calls. Moves the values of those that it adds. If it stops
-    // early, the rest of `results` says "not added".
+    /// Adds messages in order, in about half the time of single calls, and moves the values of those that it adds. If
+    /// it stops early, the remaining `results` have `added` set to false.
     Batch insert_batch(const qc_key* keys, V* values, std::size_t count, std::int64_t now, Lookup* results) {
         std::vector<Stored> owners(count);
         std::vector<std::uint64_t> stored(count);
@@ -193,7 +204,7 @@ class History {
         for (std::size_t i = 0; i < count; ++i) owners[i].give_back(values[i]);
         return checked(batch);
     }
-    // Erases messages in order. Stops at the first one that is not live.
+    /// Erases messages in order, and stops at the first one that is not live.
     Batch erase_batch(const qc_entry* entries, std::size_t count) {
         Batch batch;
         if constexpr (is_inline) {
@@ -205,24 +216,30 @@ class History {
         return checked(batch);
     }
 
-    // The live message after another one in the order of insertion; the first one after 0; 0 at the end.
+    /// Returns the live message that follows `entry` in insertion order, or 0 at the end. Pass 0 to get the first one.
     qc_entry next(qc_entry entry = 0) const { return qc_history_next(history_.get(), entry); }
-    // Key, time and entry of a live message.
+    /// Returns the key, time and entry of a live message. Throws an Error with QC_ERR_NOT_FOUND if the entry is not
+    /// live.
     qc_record get(qc_entry entry) const {
         qc_record record;
         detail::check(qc_history_get(history_.get(), entry, &record));
         return record;
     }
-    // Calls visit(const qc_record&, const V* value) for up to `max` messages in the order of insertion, live and remembered;
-    // the value of a remembered one is nullptr. Start with position = 0. Returns false at the end. If visit throws, the next
-    // call begins with the same message. New messages come too, so under traffic the end may never be reached. To end a
-    // snapshot, stop after as many messages as stats() had at its start, live and remembered: those come first. But readmit()
-    // and restore() can move a remembered key to the end, so do not call them meanwhile. Leave the records of unfinished writes
-    // out of a snapshot or a replica, or the retry of a message that was never stored counts as a duplicate there.
+    /// Calls `visit(const qc_record&, const V* value)` for up to `max` live and remembered messages, in insertion
+    /// order. The value of a remembered message is null. Start with a `position` of 0, and repeat the call until it
+    /// returns false. If `visit` throws, the next call begins with the same message.
+    ///
+    /// The scan also visits messages that are inserted meanwhile, so under traffic it may never end. To take a
+    /// snapshot, add up `live` and `remembered` from stats() before the first call, and stop after that many messages,
+    /// because those come first. Do not call readmit() or restore() during the scan, since they can move a remembered
+    /// key to the end.
+    ///
+    /// Leave the records of unfinished writes out of a snapshot or a replica. Otherwise, the retry of a message that
+    /// was never stored counts as a duplicate there.
     template <typename Visit>
     bool scan(std::uint64_t& position, std::size_t max, Visit visit) const {
         std::size_t visited = 0;
-        // One at a time, since a visit may change the messages that follow.
+        // Fetch one record at a time, because `visit` may change the messages that follow.
         for (; visited < max; ++visited) {
             qc_record record;
             std::uint64_t after = position;
@@ -239,28 +256,28 @@ class History {
         }
         return visited > 0;
     }
-    // Remembers the keys of records from scan() for the rest of their windows: see qc_history_restore(). old_now is the
-    // present on the clock of the records.
+    /// Remembers the keys of records from scan() for the rest of their windows; see qc_history_restore(). `old_now` is
+    /// the current time on the clock of the records.
     void restore(const qc_record* records, std::size_t count, std::int64_t old_now, std::int64_t now) {
         detail::check(qc_history_restore(history_.get(), records, count, old_now, now));
     }
 
     // Visits up to `max` old records, removes expired keys, and returns whether there are more. Call it from a timer on
-    // every history, because occasional inserts remove too few keys after a burst. Repeat the call until it returns false or a
-    // few milliseconds have passed, since one call per tick falls behind too.
+    // every history, because occasional inserts remove too few keys after a burst. Repeat the call until it returns
+    // false or a few milliseconds have passed, since one call per tick falls behind too.
     bool gc(std::int64_t now, std::size_t max) {
         int more = 0;
         detail::check(qc_history_gc(history_.get(), now, max, nullptr, &more));
         return more != 0;
     }
-    // Removes all messages, live and remembered. Values that were made with `new` are all destroyed now; purge() does that
-    // in parts. Delete your saved keys too, or they return after a restart.
+    /// Removes all messages, live and remembered. It destroys all values that were allocated with `new` at once,
+    /// whereas purge() does that in batches. Delete your saved keys too, or they return after a restart.
     void clear() {
         destroy_values();
         detail::check(qc_history_clear(history_.get()));
     }
     void set_window(std::int64_t window_ns) { detail::check(qc_history_set_window(history_.get(), window_ns)); }
-    // Any thread.
+    /// Returns the history's statistics. Any thread may call it, even while another one is using the history.
     qc_history_stats stats() const {
         auto stats = detail::sized<qc_history_stats>();
         detail::check(qc_history_get_stats(history_.get(), &stats));
@@ -284,9 +301,9 @@ class History {
                 bits = reinterpret_cast<std::uintptr_t>(new V(std::move(value)));
             }
         }
-        // The history owns it now.
+        // Transfers ownership of the value to the history.
         void release() { bits = 0; }
-        // Moves it back to the caller, if it was not released.
+        // Moves the value back to the caller, unless the history has taken it over.
         void give_back(V& value) {
             if constexpr (!is_inline && std::is_move_assignable_v<V>) {
                 if (bits != 0) value = std::move(load(bits));

@@ -1,4 +1,4 @@
-// How a finished read gets to the thread of an owning::Group. Nothing here is for programs.
+// Carries finished reads to the thread of an owning::Group. Programs do not use this header directly.
 
 #ifndef QUEUECORE_OWNING_READS_HPP
 #define QUEUECORE_OWNING_READS_HPP
@@ -13,14 +13,14 @@ namespace queuecore {
 inline namespace QUEUECORE_RELEASE {
 namespace detail {
 
-// Each body has a block of its own, whose address is in qc_message.user.
+// Each body is allocated separately, and its address is in qc_message.user.
 template <typename Body>
 Body* body_at(std::uint64_t user) noexcept {
     return reinterpret_cast<Body*>(static_cast<std::uintptr_t>(user));
 }
 
-// Calls take a body by reference, and move it only here. With a parameter by value, the compiler could move it first in
-// `push(queue, sequence, body.size(), std::move(body))`, and the size would be 0.
+// The public methods take a body by reference, and move it only here. With a parameter by value, the compiler could
+// move the body first in `push(queue, sequence, body.size(), std::move(body))`, and the size would be 0.
 template <typename Body, typename From>
 std::unique_ptr<Body> make_body(From&& from) {
     static_assert(std::is_convertible_v<From, Body>, "pass a Body, with std::move() if it cannot be copied");
@@ -42,7 +42,7 @@ inline std::exception_ptr make_error(qc_status status, const char* reason) noexc
     }
 }
 
-// What a store has read. It owns the bodies of its messages.
+// The result of one store read. It owns the bodies of its messages.
 template <typename Body>
 struct ReadResult {
     ReadResult(qc_queue_id of_queue, std::uint64_t with_number) noexcept : queue(of_queue), number(with_number) {}
@@ -52,15 +52,17 @@ struct ReadResult {
     }
 
     qc_queue_id queue;
-    std::uint64_t number; // among the reads of that queue, from 1
+    std::uint64_t number; // counts the reads of that queue, starting at 1
     std::vector<qc_message> messages{};
     std::exception_ptr error{};
 };
 
-// The deferred reads that have ended. Any thread posts, and the group's thread takes. Neither allocates.
+// Holds the results of deferred reads. Any thread posts them, and the group's thread takes them. Neither step
+// allocates.
 //
-// The posting thread sets has_results_ and then wakes the group. The group's thread looks at has_results_ after it has armed its
-// signal. In any other order, it could sleep on a result. src/read_pool/mailbox.rs has the same steps, and their loom model.
+// The posting thread sets has_results_ and then wakes the group. The group's thread checks has_results_ after it has
+// armed its wake-up callback. In any other order, it could go to sleep while a result is waiting.
+// src/read_pool/mailbox.rs has the same steps, which src/owning/loom_models.rs checks.
 template <typename Body>
 class ReadMailbox {
   public:
@@ -68,19 +70,20 @@ class ReadMailbox {
 
     explicit ReadMailbox(qc_group* group) noexcept : group_(group) {}
 
-    // Drops the results if the group is gone.
+    // Queues the results and wakes the group, or drops them if the group is gone.
     void post(Results results) noexcept {
-        // The host's signal runs after the lock. It may wait for the group's thread, which needs the lock in next_ready().
+        // Defer the broker's wake-up callback until the mutex is unlocked. The callback may wait for the group's
+        // thread, which needs the mutex in next_ready().
         const DeferReady signal_later;
         const std::lock_guard<std::mutex> lock(mutex_);
         if (group_ == nullptr) return;
         results_.splice(results_.end(), results);
         has_results_ = true;
-        // Under the lock: otherwise the group's thread could destroy the group while this one wakes it.
+        // Wake under the mutex, or the group's thread could destroy the group while this one is waking it.
         qc_group_wake(group_);
     }
     bool has_results() const noexcept { return has_results_; }
-    // There must be one.
+    // Removes the oldest result. has_results() must be true.
     Results take_oldest() noexcept {
         Results oldest;
         const std::lock_guard<std::mutex> lock(mutex_);
@@ -88,7 +91,7 @@ class ReadMailbox {
         has_results_ = !results_.empty();
         return oldest;
     }
-    // The group is about to be destroyed.
+    // Drops the queued results and all later ones. The group calls it before it is destroyed.
     void close() noexcept {
         Results destroyed_after_the_lock;
         const std::lock_guard<std::mutex> lock(mutex_);

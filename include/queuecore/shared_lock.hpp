@@ -1,4 +1,4 @@
-// The lock of an owning::SharedGroup. Nothing here is for programs.
+// The lock of an owning::SharedGroup. Programs do not use this header directly.
 
 #ifndef QUEUECORE_SHARED_LOCK_HPP
 #define QUEUECORE_SHARED_LOCK_HPP
@@ -12,8 +12,8 @@ namespace queuecore {
 inline namespace QUEUECORE_RELEASE {
 namespace detail {
 
-// Marks a thread that is inside a call of any SharedGroup. A second call would wait for its own lock, or for another group whose
-// thread waits for this one.
+// Marks a thread that is inside a call of any SharedGroup, in order to refuse nested calls. A nested call would
+// deadlock on its own lock, or on that of another group whose thread is waiting for this one.
 class SharedCall {
   public:
     SharedCall() {
@@ -27,15 +27,16 @@ class SharedCall {
     ~SharedCall() { is_running = false; }
 
   private:
-    // Visible, so that the shared objects of a program agree on it.
+    // The variable is exported, so that all shared objects of a program use the same one.
     [[gnu::visibility("default")]] static inline thread_local bool is_running = false;
 };
 
-// A mutex whose first waiter is overtaken only so often. With a std::mutex, a loop that polls a long backlog locks again before a
-// waiting caller has woken, thousands of times in a row. Strict turns would cost a context switch for each call.
+// A mutex whose first waiter can be overtaken only a limited number of times. With a std::mutex, a loop that polls a
+// long backlog relocks before a waiting caller has woken up, thousands of times in a row. Strict FIFO order would
+// instead cost a context switch per call.
 //
-// Only the thread that has the gate waits for the mutex, and the others wait for the gate. Only the owner of the mutex writes
-// overtakes_. A thread that has read an older value overtakes once more.
+// Only the thread that holds gate_ waits for mutex_, and the others wait for gate_. Only the holder of mutex_ writes
+// overtakes_. A thread that reads a stale value merely overtakes once more.
 class FairMutex {
   public:
     void lock() {
@@ -48,7 +49,7 @@ class FairMutex {
         overtakes_.store(0, std::memory_order_relaxed);
     }
 
-    // The owner has done much work, so nobody overtakes after its unlock.
+    // Prevents overtaking after the next unlock. The holder calls it after it has kept the mutex for a long time.
     void let_waiter_go_next() noexcept { overtakes_.store(max_overtakes, std::memory_order_relaxed); }
 
     void unlock() noexcept { mutex_.unlock(); }

@@ -10,15 +10,6 @@ import re
 import sys
 from pathlib import Path
 
-# Pairs of adjacent members in which the second inherits the comment of the first. Overloads do so without being listed.
-SHARED_COMMENTS = {
-    ("ack", "requeue"), ("fetched", "fetch_failed"), ("try_acquire", "acquire"),
-    ("waits", "waited_ns"), ("oldest_bytes", "oldest_age_ns"), ("fetches", "failed_fetches"),
-    ("first_stored", "last_stored"), ("evicted", "evicted_bytes"),
-    ("high_percent", "page_messages"), ("page_messages", "page_bytes"), ("page_bytes", "lazy_dispatch"),
-    ("lazy_dispatch", "bypass_cache"),
-}
-
 INTERNALS = [
     # Remove the definition of the internal macro QUEUECORE_HOT, and its uses.
     r"^(//.*\n)+#if .*\n(.+\n)*#define QUEUECORE_HOT\n#endif\n",
@@ -61,7 +52,7 @@ def declared_name(declaration: str) -> str:
 
 
 def fill_in_comments(source: str) -> str:
-    """Documents uncommented members, with a comment shared with the previous member or a link to the C function."""
+    """Documents uncommented members, with the comment of the previous overload or a link to the C function."""
     previous_name, previous_comment, previous_end = "", "", 0
 
     def fill_in(member: re.Match[str]) -> str:
@@ -70,7 +61,7 @@ def fill_in_comments(source: str) -> str:
         name = declared_name(declaration)
         if not comment:
             is_overload = name == previous_name and name.islower()
-            if member.start() == previous_end and (is_overload or (previous_name, name) in SHARED_COMMENTS):
+            if member.start() == previous_end and is_overload:
                 comment = previous_comment
             elif len(wrapped := re.findall(r"\bqc_\w+(?=\()", declaration)) == 1:
                 comment = f"    // Wraps {wrapped[0]}().\n"
