@@ -18,8 +18,8 @@ pub(super) struct ReadId {
     pub number: u64,
 }
 
-/// A body in a page. If several destructors panic while a page is dropped, the first panic reaches the caller. The others
-/// are contained, because a panic that leaves a destructor during unwinding aborts the process.
+/// A body in a page. If several destructors panic while a page is dropped, the first panic reaches the caller. The
+/// others are contained, because a panic that leaves a destructor during unwinding aborts the process.
 pub(super) struct PageBody<B>(Option<B>);
 
 impl<B> PageBody<B> {

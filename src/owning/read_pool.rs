@@ -1,8 +1,8 @@
 //! Runs the reads of a blocking store on worker threads, with timeouts and retry backoff.
 //!
 //! Create one [`ReadPool`] with a connection per worker, give each queue's store a [`Reader`], and submit the page from
-//! [`Store::read`](super::Store::read). The pool never calls a group, so it can serve any number of groups, whether they
-//! run on their own threads, behind a mutex or in async tasks.
+//! [`Store::read`](super::Store::read). The pool never calls a group, so it can serve any number of groups, whether
+//! they run on their own threads, behind a mutex or in async tasks.
 //!
 //! This example consumes its messages within the process. For consumers behind sockets, call `sent` and `ack` as in
 //! the example of [`owning`](super).

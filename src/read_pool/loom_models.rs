@@ -77,8 +77,8 @@ fn a_read_that_races_with_stop_gets_one_reply() {
     race(Duration::MAX, true);
 }
 
-/// One worker hangs, a second fails quickly, and the third succeeds, which clears the second's strike. Two reads then have to
-/// run at the same time on the last two workers, although the first may be woken for them.
+/// One worker hangs, a second fails quickly, and the third succeeds, which clears the second's strike. Two reads then
+/// have to run at the same time on the last two workers, although the first may be woken for them.
 #[test]
 fn reads_that_a_worker_refuses_after_a_hang_reach_the_others() {
     let mut model = loom::model::Builder::new();

@@ -1,4 +1,5 @@
-//! The read pool that Rust, C and C++ share. `owning/read_pool.rs` is its Rust API, `ffi/read_pool` is its C API, and the C++ class calls it through `ffi/scheduler.rs`.
+//! The read pool that Rust, C and C++ share. `owning/read_pool.rs` is its Rust API, `ffi/read_pool` is its C API, and
+//! the C++ class calls it through `ffi/scheduler.rs`.
 //!
 //! | File | Purpose |
 //! |---|---|

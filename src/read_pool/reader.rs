@@ -11,8 +11,8 @@ use std::fmt;
 /// the queue's store.
 ///
 /// Dropping it discards the queue's waiting read, and does not wait for a running one. If you keep the store that
-/// [`remove_queue`](crate::owning::Group::remove_queue) returns, the pool still runs the waiting query, and the group ignores
-/// the result.
+/// [`remove_queue`](crate::owning::Group::remove_queue) returns, the pool still runs the waiting query, and the group
+/// ignores the result.
 ///
 /// # Threads
 /// A reader is `Send` and `Sync`, and may outlive its pool. If it is dropped with a read waiting, the current thread

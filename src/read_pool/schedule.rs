@@ -2,17 +2,18 @@
 //!
 //! Reads start in FIFO order, with these exceptions.
 //! 1. A queue whose reads keep failing backs off, for up to a second.
-//! 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store is
-//!    down, and each failure shrinks a queue's next page. A failed retry may be the fault of its queue, so it does not
-//!    count, and pauses the worker only while another one has no failures and can take over.
+//! 2. A worker that fails one healthy queue after another backs off too, for up to 100 ms. Its connection or the store
+//!    is down, and each failure shrinks a queue's next page. A failed retry may be the fault of its queue, so it does
+//!    not count, and pauses the worker only while another one has no failures and can take over.
 //! 3. Retries get half of the workers, because each may take up to the whole timeout to fail again.
-//! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only one
-//!    queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1 workers.
-//! 5. A read goes to the idle worker with the fewest strikes. Each failure adds strikes; see `record`. A worker that has just
-//!    failed lets others with as many strikes go first, so that they take turns when all connections have failed. A success
-//!    clears the strikes of every worker, except those that are *suspected* because a query has recently failed on them.
-//!    Suspicion ends by itself, so that a repaired connection comes back into use, but lasts long enough to make each
-//!    further failure cheap.
+//! 4. A queue whose overdue query has not returned may use a second worker, in case the connection was at fault. Only
+//!    one queue at a time does so, and never with the last usable worker. So N unreadable queues block at most N + 1
+//!    workers.
+//! 5. A read goes to the idle worker with the fewest strikes. Each failure adds strikes; see `record`. A worker that
+//!    has just failed lets others with as many strikes go first, so that they take turns when all connections have
+//!    failed. A success clears the strikes of every worker, except those that are *suspected* because a query has
+//!    recently failed on them. Suspicion ends by itself, so that a repaired connection comes back into use, but lasts
+//!    long enough to make each further failure cheap.
 
 use super::Stats;
 use crate::sync::Instant;
@@ -22,18 +23,20 @@ use std::time::Duration;
 
 const MAX_QUEUE_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_WORKER_BACKOFF: Duration = Duration::from_millis(100);
-/// A query has hung if it times out, or fails after this long, as with a statement timeout. Quicker failures cost little.
+/// A query has hung if it times out, or fails after this long, as with a statement timeout. Quicker failures cost
+/// little.
 const SHORTEST_HANG: Duration = Duration::from_millis(100);
-/// A worker is suspected for this many times the length of its failed query. A connection that always fails then costs a
-/// lone backlog about a twentieth of its time.
+/// A worker is suspected for this many times the length of its failed query. A connection that always fails then costs
+/// a lone backlog about a twentieth of its time.
 const SUSPICION_FACTOR: u32 = 20;
 /// After two hangs in a row, a worker also stays suspected for this many successful reads, so that a backlog with
 /// fewer pages does not hit a third hang, however long its reads take.
 const SUSPICION_READS: u64 = 1000;
-/// One timeout reaches this cap, so a hanging connection ranks behind one with a few transient errors. Workers at the cap
-/// take turns, so a suspected one takes over if the others are broken. A lower cap keeps the loom models small.
+/// One timeout reaches this cap, so a hanging connection ranks behind one with a few transient errors. Workers at the
+/// cap take turns, so a suspected one takes over if the others are broken. A lower cap keeps the loom models small.
 pub const MAX_STRIKES: usize = if cfg!(loom) { 2 } else { 5 };
-/// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may block.
+/// How long a worker counts as idle while it runs the broker's callbacks. It usually returns at once, but those may
+/// block.
 const CALLBACK_GRACE: Duration = Duration::from_millis(20);
 
 /// The delay after consecutive failures: none after the first, then 10 ms, which doubles up to `longest`.

@@ -1,16 +1,16 @@
 //! The loops of a pool's worker threads and timer thread, and the state that they share.
 //!
 //! # Invariants
-//! 1. One mutex guards the state. No code of the broker runs under it: no query, no cancel hook, no wake-up callback of a
-//!    group, and no destructor of a query or a body. All of these run in `call_broker`, which contains their panics.
+//! 1. One mutex guards the state. No code of the broker runs under it: no query, no cancel hook, no wake-up callback of
+//!    a group, and no destructor of a query or a body. All of these run in `call_broker`, which contains their panics.
 //! 2. Exactly one thread completes a read: the one that takes its `Reply` out of the state.
 //! 3. A query is cancelled only after its `Reply` has been taken. A cancelled query may return no rows, which the group
 //!    would mistake for an empty range.
-//! 4. A worker neither starts a query nor exits while the cancel hook runs for it, so the hook cannot hit another queue's
-//!    query or a closed connection.
-//! 5. Every change that could let a read start wakes one idle worker for each number of strikes, because the schedule may
-//!    refuse the others. A worker that starts a read or steps away does the same. If the strikes of idle workers are
-//!    cleared, those workers are woken, so that they wait on the right condition variable.
+//! 4. A worker neither starts a query nor exits while the cancel hook runs for it, so the hook cannot hit another
+//!    queue's query or a closed connection.
+//! 5. Every change that could let a read start wakes one idle worker for each number of strikes, because the schedule
+//!    may refuse the others. A worker that starts a read or steps away does the same. If the strikes of idle workers
+//!    are cleared, those workers are woken, so that they wait on the right condition variable.
 //! 6. Every wake-up that `wake_later` has accepted is delivered, at the latest by the timer thread before it exits.
 //!    Idle workers deliver them too, because slow cancel hooks can keep the timer busy.
 //! 7. A forked child never takes the mutex, because one of its parent's threads may have held it. The child fails new

@@ -1,10 +1,10 @@
 //! Records which calls of C cursors are in progress on this thread, so that wake-up callbacks can wait for them.
 //!
 //! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
-//! causes, and runs them when the cursor is free again (`CursorCall` in `mod.rs`). Such a call can also run the broker's
-//! allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The call is
-//! therefore *interrupted* around the broker's code. Meanwhile, other calls on this thread postpone the wake-up of
-//! the interrupted call's own cursor. The wake-ups that it has already collected may also wait until it ends.
+//! causes, and runs them when the cursor is free again (`CursorCall` in `mod.rs`). Such a call can also run the
+//! broker's allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The
+//! call is therefore *interrupted* around the broker's code. Meanwhile, other calls on this thread postpone the wake-up
+//! of the interrupted call's own cursor. The wake-ups that it has already collected may also wait until it ends.
 //!
 //! # Invariant
 //! No call is in `RUNNING` while the broker's code runs. A fiber therefore never finds another fiber's call there, and
@@ -65,7 +65,8 @@ pub(crate) fn has_interrupted() -> bool {
     !INTERRUPTED.with(AddressSet::is_empty)
 }
 
-/// Runs one of the broker's C functions, and marks the running call as interrupted meanwhile. The function cannot unwind.
+/// Runs one of the broker's C functions, and marks the running call as interrupted meanwhile. The function cannot
+/// unwind.
 #[inline]
 pub(crate) fn interrupt<T>(function: impl FnOnce() -> T) -> T {
     let Some(call) = RUNNING.with(Cell::take) else { return function() };

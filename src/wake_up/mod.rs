@@ -144,7 +144,8 @@ impl DeferReady {
         DeferReady(PhantomData)
     }
 
-    /// Ends one guard of this thread, and runs the deferred callbacks if it was the last. Returns false if there is no guard.
+    /// Ends one guard of this thread, and runs the deferred callbacks if it was the last. Returns false if there is no
+    /// guard.
     pub(crate) fn end() -> bool {
         let guards =
             DEFERRED.with(|deferred| deferred.guards.replace(deferred.guards.get().saturating_sub(1)));

@@ -5,7 +5,8 @@ use crate::read_pool::schedule::{ReaderId, Request, Schedule};
 use std::time::Duration;
 
 /// The first `hangs` queries of worker 0 fail after `hang_ms`, and time out if that is a second. The other workers fail
-/// at random. Returns the number of hangs, the share of the time that they took, and the reads that worker 0 has served.
+/// at random. Returns the number of hangs, the share of the time that they took, and the reads that worker 0 has
+/// served.
 fn drain(
     workers: usize,
     reads: u64,
