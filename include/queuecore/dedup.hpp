@@ -78,12 +78,12 @@ class Deduplicator {
             std::memcpy(&token, std::addressof(reply), sizeof(Reply));
             detail::check(qc_dedup_arrive(c_ptr(), &key, connection, token, &publish));
         } else {
-            std::list<Held> held; // frees the reply if the call fails
-            held.push_back({std::move(reply), {}});
-            held.front().self = held.begin();
-            token = reinterpret_cast<std::uintptr_t>(&held.front());
+            std::list<PendingReply> pending; // frees the reply if the call fails
+            pending.push_back({std::move(reply), {}});
+            pending.front().self = pending.begin();
+            token = reinterpret_cast<std::uintptr_t>(&pending.front());
             detail::check(qc_dedup_arrive(c_ptr(), &key, connection, token, &publish));
-            held_.splice(held_.end(), held);
+            pending_replies_.splice(pending_replies_.end(), pending);
         }
         return publish;
     }
@@ -171,11 +171,12 @@ class Deduplicator {
     }
 
   private:
-    // A small reply is its publish's token. For any other, the token is the address of its element in `held_`.
+    // A small reply is its publish's token. For any other, the token is the address of its element in
+    // `pending_replies_`.
     static constexpr bool fits_token = std::is_trivially_copyable_v<Reply> && std::is_default_constructible_v<Reply> && sizeof(Reply) <= 8;
-    struct Held {
+    struct PendingReply {
         Reply reply;
-        typename std::list<Held>::iterator self;
+        typename std::list<PendingReply>::iterator self;
     };
 
     Reply take(std::uint64_t token) noexcept {
@@ -184,9 +185,9 @@ class Deduplicator {
             std::memcpy(static_cast<void*>(std::addressof(reply)), &token, sizeof(Reply));
             return reply;
         } else {
-            Held& held = *reinterpret_cast<Held*>(static_cast<std::uintptr_t>(token));
-            Reply reply(std::move(held.reply));
-            held_.erase(held.self);
+            PendingReply& pending = *reinterpret_cast<PendingReply*>(static_cast<std::uintptr_t>(token));
+            Reply reply(std::move(pending.reply));
+            pending_replies_.erase(pending.self);
             return reply;
         }
     }
@@ -194,7 +195,7 @@ class Deduplicator {
     qc_dedup* c_ptr() const noexcept { return dedup_.get(); }
 
     std::unique_ptr<qc_dedup, detail::Destroy<qc_dedup_destroy>> dedup_;
-    std::list<Held> held_;
+    std::list<PendingReply> pending_replies_;
 };
 
 } // namespace QUEUECORE_RELEASE

@@ -192,7 +192,7 @@ class History {
                 stored[moved] = owners[moved].bits;
             }
         } catch (...) {
-            for (std::size_t i = 0; i < moved; ++i) owners[i].give_back(values[i]);
+            for (std::size_t i = 0; i < moved; ++i) owners[i].move_back(values[i]);
             throw;
         }
         Batch batch;
@@ -201,7 +201,7 @@ class History {
             results[i] = i < batch.done ? Lookup{found[i].entry, found[i].before, found[i].before == QC_ABSENT} : Lookup{};
             if (results[i].added) owners[i].release();
         }
-        for (std::size_t i = 0; i < count; ++i) owners[i].give_back(values[i]);
+        for (std::size_t i = 0; i < count; ++i) owners[i].move_back(values[i]);
         return checked(batch);
     }
     /// Erases messages in order, and stops at the first one that is not live.
@@ -304,7 +304,7 @@ class History {
         // Transfers ownership of the value to the history.
         void release() { bits = 0; }
         // Moves the value back to the caller, unless the history has taken it over.
-        void give_back(V& value) {
+        void move_back(V& value) {
             if constexpr (!is_inline && std::is_move_assignable_v<V>) {
                 if (bits != 0) value = std::move(load(bits));
             }
@@ -331,7 +331,7 @@ class History {
         const qc_status status = function(history_.get(), &key, stored.bits, inserted_at, now, &found);
         const bool added = status == QC_OK && found.entry != 0 && found.before != QC_LIVE;
         if (added) stored.release();
-        stored.give_back(value);
+        stored.move_back(value);
         if (!detail::check_unless(QC_ERR_FULL, status)) return {};
         return {found.entry, found.before, added};
     }

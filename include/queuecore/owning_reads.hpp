@@ -74,7 +74,7 @@ class ReadMailbox {
     void post(Results results) noexcept {
         // Defer the broker's wake-up callback until the mutex is unlocked. The callback may wait for the group's
         // thread, which needs the mutex in next_ready().
-        const DeferReady signal_later;
+        const DeferReady wake_up_later;
         const std::lock_guard<std::mutex> lock(mutex_);
         if (group_ == nullptr) return;
         results_.splice(results_.end(), results);

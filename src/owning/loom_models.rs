@@ -48,15 +48,15 @@ fn finish_on_another_thread(group: &Group<Empty>, body: Arc<()>) -> thread::Join
 }
 
 #[test]
-fn a_thread_that_falls_asleep_takes_the_page_or_gets_the_signal() {
+fn a_thread_that_falls_asleep_takes_the_page_or_is_woken() {
     model(|| {
-        let (mut group, is_signalled) = (group(), Arc::new(AtomicBool::new(false)));
-        let flag = is_signalled.clone();
+        let (mut group, is_woken) = (group(), Arc::new(AtomicBool::new(false)));
+        let flag = is_woken.clone();
         group.on_signal(move || flag.store(true, SeqCst)).expect("memory");
         let reader = finish_on_another_thread(&group, Arc::new(()));
         assert_eq!(group.next_ready(), None);
         reader.join().expect("no panic");
-        assert!(!group.mailbox.has_results() || is_signalled.load(SeqCst));
+        assert!(!group.mailbox.has_results() || is_woken.load(SeqCst));
     });
 }
 

@@ -13,7 +13,8 @@ use std::any::Any;
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The error code that the raw group receives for every failed read. The actual cause is kept in `Queue::failure`.
+/// The error code that the raw group receives for every failed read. The actual cause is kept in
+/// `StoreAdapter::failure`.
 const READ_FAILED: i32 = -1;
 
 pub enum Failure<E> {
@@ -38,7 +39,7 @@ impl<E> Failure<E> {
     }
 }
 
-pub struct Queue<S: Store> {
+pub struct StoreAdapter<S: Store> {
     /// `None` while the queue is being removed.
     pub store: Option<S>,
     /// `None` only until the raw group's `add_queue` has returned the ID.
@@ -55,10 +56,10 @@ pub struct Queue<S: Store> {
     heap: Heap,
 }
 
-impl<S: Store> Queue<S> {
-    pub fn new(store: S, mailbox: PageMailbox<S::Body, S::Error>, heap: Heap) -> Queue<S> {
+impl<S: Store> StoreAdapter<S> {
+    pub fn new(store: S, mailbox: PageMailbox<S::Body, S::Error>, heap: Heap) -> StoreAdapter<S> {
         let uncached_writes = HashMap::default();
-        Queue {
+        StoreAdapter {
             store: Some(store),
             id: None,
             failure: None,
@@ -75,7 +76,7 @@ impl<S: Store> Queue<S> {
     }
 
     /// Stops waiting for the deferred read. Returns the error code for the raw group.
-    pub fn give_up_read(&mut self, error: S::Error) -> i32 {
+    pub fn fail_deferred_read(&mut self, error: S::Error) -> i32 {
         self.deferred_read = 0;
         self.fail(PullError::Store(error))
     }
@@ -93,7 +94,7 @@ impl<S: Store> Queue<S> {
     /// Releases the reservation of an uncommitted message, if there is one. The table is freed once it is empty, so
     /// that an idle queue does not keep a large one.
     #[inline]
-    pub fn end_write(&mut self, sequence: u64) {
+    pub fn release_reservation(&mut self, sequence: u64) {
         let writes = &mut self.uncached_writes;
         if !writes.is_empty() && writes.remove(&sequence).is_some() && writes.is_empty() {
             *writes = HashMap::default();
@@ -135,7 +136,7 @@ impl<S: Store> Queue<S> {
     }
 }
 
-impl<S: Store> cursor::Store for Queue<S> {
+impl<S: Store> cursor::Store for StoreAdapter<S> {
     fn fetch(&mut self, fetch: &Fetch, out: &mut [Message]) -> Result<usize, i32> {
         catch_unwind(AssertUnwindSafe(|| self.read(fetch, out))).unwrap_or_else(|payload| {
             self.failure = Some(Failure::Panic(Payload(payload)));

@@ -21,7 +21,7 @@ pub(crate) type Due = Option<NonNull<()>>;
 #[derive(Clone, Copy)]
 struct Call {
     /// The address of the cursor's `WakeUp`.
-    notifier: usize,
+    wake_up: usize,
     due: Due,
 }
 
@@ -36,8 +36,8 @@ thread_local! {
 
 #[cfg(all(feature = "capi", not(loom)))]
 #[inline]
-pub(crate) fn begin(notifier: usize) {
-    let outer = RUNNING.with(|running| running.replace(Some(Call { notifier, due: None })));
+pub(crate) fn begin(wake_up: usize) {
+    let outer = RUNNING.with(|running| running.replace(Some(Call { wake_up, due: None })));
     debug_assert!(outer.is_none(), "the broker's code has run outside `interrupt`");
 }
 
@@ -57,8 +57,8 @@ pub(crate) fn replace_due(due: Due) -> Due {
     RUNNING.with(|running| running.replace(running.get().map(|call| Call { due, ..call })))?.due
 }
 
-pub(crate) fn is_interrupted(notifier: usize) -> bool {
-    INTERRUPTED.with(|interrupted| interrupted.count(notifier)) > 0
+pub(crate) fn is_interrupted(wake_up: usize) -> bool {
+    INTERRUPTED.with(|interrupted| interrupted.count(wake_up)) > 0
 }
 
 pub(crate) fn has_interrupted() -> bool {
@@ -70,9 +70,9 @@ pub(crate) fn has_interrupted() -> bool {
 #[inline]
 pub(crate) fn interrupt<T>(function: impl FnOnce() -> T) -> T {
     let Some(call) = RUNNING.with(Cell::take) else { return function() };
-    INTERRUPTED.with(|interrupted| interrupted.insert(call.notifier));
+    INTERRUPTED.with(|interrupted| interrupted.insert(call.wake_up));
     let result = function();
-    INTERRUPTED.with(|interrupted| interrupted.remove(call.notifier));
+    INTERRUPTED.with(|interrupted| interrupted.remove(call.wake_up));
     RUNNING.with(|running| running.set(Some(call)));
     result
 }

@@ -82,7 +82,7 @@ fn wake_all(wakers: Option<Wakers>) {
 
 /// The future that the `ready` method of a group or a cursor returns.
 struct Ready {
-    notifier: Shared<WakeUp>,
+    wake_up: Shared<WakeUp>,
     number: u64,
 }
 
@@ -91,7 +91,7 @@ impl Future for Ready {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let mut waker = context.waker().clone();
-        let mut calls = lock(&self.notifier.calls);
+        let mut calls = lock(&self.wake_up.calls);
         let Some(registered) = calls.futures.get_mut(&self.number) else { return Poll::Ready(()) };
         swap(registered, &mut waker);
         Poll::Pending
@@ -100,7 +100,7 @@ impl Future for Ready {
 
 impl Drop for Ready {
     fn drop(&mut self) {
-        let mut calls = lock(&self.notifier.calls);
+        let mut calls = lock(&self.wake_up.calls);
         let _dropped_after_the_lock = calls.futures.remove(&self.number);
         if calls.futures.is_empty() {
             // Replace the map, because an emptied `BTreeMap` keeps its last node allocated.
@@ -169,8 +169,8 @@ pub(crate) struct CursorCall(());
 #[cfg(all(feature = "capi", not(loom)))]
 impl CursorCall {
     #[inline(never)]
-    pub(super) fn begin(notifier: &WakeUp) -> CursorCall {
-        cursor_call::begin(notifier.address());
+    pub(super) fn begin(wake_up: &WakeUp) -> CursorCall {
+        cursor_call::begin(wake_up.address());
         CursorCall(())
     }
 }
@@ -206,14 +206,14 @@ fn call_deferred() {
 #[cold]
 fn put_back_interrupted(mut next: Option<Shared<WakeUp>>) -> Option<Shared<WakeUp>> {
     let (mut first, mut last) = (None, None);
-    while let Some(notifier) = next {
-        next = lock(&notifier.calls).next.take();
-        if cursor_call::is_interrupted(notifier.address()) {
-            lock(&notifier.calls).next = replace_deferred(Some(notifier.clone()));
-        } else if let Some(previous) = last.replace(notifier.clone()) {
-            lock(&previous.calls).next = Some(notifier);
+    while let Some(wake_up) = next {
+        next = lock(&wake_up.calls).next.take();
+        if cursor_call::is_interrupted(wake_up.address()) {
+            lock(&wake_up.calls).next = replace_deferred(Some(wake_up.clone()));
+        } else if let Some(previous) = last.replace(wake_up.clone()) {
+            lock(&previous.calls).next = Some(wake_up);
         } else {
-            first = Some(notifier);
+            first = Some(wake_up);
         }
     }
     first
@@ -240,11 +240,11 @@ fn from_due(due: cursor_call::Due) -> Option<Shared<WakeUp>> {
 
 #[inline]
 fn call_all(mut next: Option<Shared<WakeUp>>) {
-    while let Some(notifier) = next {
-        let mut calls = lock(&notifier.calls);
+    while let Some(wake_up) = next {
+        let mut calls = lock(&wake_up.calls);
         calls.is_deferred = false;
         next = calls.next.take();
-        notifier.call_or_defer(calls);
+        wake_up.call_or_defer(calls);
     }
 }
 
@@ -256,7 +256,7 @@ impl Shared<WakeUp> {
         if self.is_waiting() {
             calls.futures.insert(number, Waker::noop().clone());
         }
-        Ready { notifier: self.clone(), number }
+        Ready { wake_up: self.clone(), number }
     }
 
     /// Runs or defers the callback and completes the futures, if the wake-up is armed. Any thread may call it.
