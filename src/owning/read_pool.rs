@@ -202,7 +202,7 @@ impl<C> Reader<C> {
     /// If the read fails, no message is lost. A [`pull`](super::Group::pull) reports the cause, and a later one
     /// retries:
     ///
-    /// | Cause | [`PullError`](super::PullError) |
+    /// | Cause | [`PullError`] |
     /// |---|---|
     /// | The query returned `error` | `Store(error)` |
     /// | The query timed out | `Group(Error::Timeout)` |
