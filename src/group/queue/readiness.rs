@@ -101,13 +101,14 @@ impl<S: Store> Queue<S> {
 
     /// Checks invariant 2 of `group/mod.rs`, and the part of invariant 5 that concerns grants.
     pub fn check_readiness(&self, inbox: &Inbox, has_reminder: impl Fn(Reminder) -> bool) {
+        let slot = self.id.slot();
         let Readiness { report, is_posted, grant_expires_at } = self.readiness;
         match report {
             Report::NotDue => {}
             Report::WhenNotEmpty => assert!(!self.has_undelivered(), "a ready queue is not posted"),
             Report::AfterFailure => assert!(has_reminder(Reminder::FailedPull), "a failed pull is forgotten"),
         }
-        assert!(!is_posted || inbox.has_ready(self.id.slot()), "a ready event is lost");
+        assert!(!is_posted || inbox.has_ready(slot), "a ready event is lost");
         assert!(grant_expires_at.is_none() || has_reminder(Reminder::UnusedGrant), "a grant is forgotten");
     }
 }
