@@ -6,19 +6,16 @@
 use super::accounting::account::Membership;
 use super::accounting::window_shrinking;
 use super::call::Notify;
-use super::{Cursor, Message, Pull, ReadCause, ReadSummary, Store, Wait};
+use super::{Cursor, Message, Pull, ReadCause, ReadGate, ReadSummary, Store, Wait};
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::{Source, Usage};
 
-/// What a pull has done.
-pub(crate) struct Pulled {
-    /// The number of messages that it has delivered, or why it has failed.
-    pub messages: Result<usize>,
-    /// The total size of those messages.
+/// The number and total size of the messages that a pull has delivered.
+#[derive(Clone, Copy)]
+pub(crate) struct Delivered {
+    pub messages: usize,
     pub bytes: u64,
-    /// What its store reads have done, if it has started any.
-    pub reads: Option<ReadSummary>,
 }
 
 /// A setting that a group changes in one of its cursors. The settings for the read limit are in `read_limit.rs`.
@@ -214,24 +211,30 @@ impl<S: Store> Cursor<S> {
             Directive::LendShare(true) => cursor.account.set_membership(Membership::LendsShare),
             Directive::CheckPages => cursor.ledger.begin_checking(),
             Directive::SlowStart => cursor.account.lent_shares.note_reclaim(),
-            Directive::Quota { bytes } => cursor.quota_bytes = bytes,
+            Directive::Quota { bytes } => cursor.quota_bytes = bytes.min(cursor.options.page_bytes),
             Directive::ExpectPoll(is_expected) => cursor.consumers.expect_poll(is_expected),
         });
     }
 
-    /// Like `pull` with a `max` above 0, but returns everything that the group has to record.
+    /// Like `pull` with a `max` above 0, but also returns what its reads have done, if it has started any. Pass the read
+    /// limit's `gate` exactly if the queue [has to read](Cursor::has_to_read).
     #[inline(always)]
-    pub(crate) fn pull_for_group(&mut self, max: usize, deliver: impl FnMut(Message)) -> Pulled {
-        let in_flight_before = self.cache.in_flight_bytes();
-        let messages = self.pull(max, deliver).map(|pull| match pull {
-            Pull::Messages(count) => count,
-            Pull::Nothing(_) => 0,
-        });
-        Pulled {
-            messages,
-            bytes: self.cache.in_flight_bytes() - in_flight_before,
-            reads: self.read_state.has_started_read().then(|| self.read_state.take_summary()),
+    pub(crate) fn pull_for_group(
+        &mut self,
+        gate: Option<ReadGate>,
+        max: usize,
+        deliver: impl FnMut(Message),
+    ) -> (Result<Delivered>, Option<ReadSummary>) {
+        if let Some(gate) = gate {
+            self.read_state.gate = gate;
         }
+        let in_flight_before = self.cache.in_flight_bytes();
+        let delivered = self.pull(max, deliver).map(|pull| Delivered {
+            messages: if let Pull::Messages(count) = pull { count } else { 0 },
+            bytes: self.cache.in_flight_bytes() - in_flight_before,
+        });
+        let has_read = gate.is_some() && self.read_state.has_started_read();
+        (delivered, has_read.then(|| self.read_state.take_summary()))
     }
 
     /// Like `fetched`, but also accepts errors that have no store code, such as a read pool's timeout.

@@ -105,7 +105,7 @@ impl<S: Store> Cursor<S> {
             // have returned the next ones.
             Memory::Requested(_) if need.can_evict && !self.has_next() => {
                 let bytes = reading::bytes_to_evict(
-                    self.max_page_bytes(),
+                    self.quota_bytes,
                     self.read_state.largest_bytes(),
                     range.max_messages,
                 );

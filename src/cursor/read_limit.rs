@@ -42,12 +42,6 @@ impl<S: Store> Cursor<S> {
         self.read_state.queued == QueuedRead::InLine
     }
 
-    /// Sets whether the next pull that has to read may start its read, or must queue it at the read limit.
-    #[inline]
-    pub(crate) fn set_read_gate(&mut self, gate: ReadGate) {
-        self.read_state.gate = gate;
-    }
-
     /// Sets whether the queue returns to whole pages as soon as a store outage is over (`reading::ends_outage`).
     #[inline]
     pub(crate) fn set_detects_outages(&mut self, detects_outages: bool) {

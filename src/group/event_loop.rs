@@ -1,4 +1,4 @@
-//! The three calls of the broker's event loop: `pull`, `next_ready` and `tick`.
+//! The two calls that drive a group from the broker's event loop: `next_ready` and `tick`.
 //!
 //! A group has no thread, so it does its background work inside these calls. Jobs that span many queues stop after
 //! `MAX_STEPS_PER_CALL` steps and continue in a later call, because they would otherwise pause deliveries.
@@ -10,56 +10,9 @@ use super::policy::{self, EvictionScope, MAX_STEPS_PER_CALL};
 use super::queue_ids::QueueId;
 use super::timer::{Deadline, Reminder};
 use super::wake_up::Event;
-use crate::cursor::{Message, Pulled, Store};
-use crate::error::Result;
+use crate::cursor::Store;
 
 impl<S: Store> Group<S> {
-    /// A pull of one message or more.
-    #[inline(always)]
-    pub(super) fn pull_messages(
-        &mut self,
-        id: QueueId,
-        max: usize,
-        mut deliver: impl FnMut(Message),
-    ) -> Result<usize> {
-        let mut queue = self.queues.get_mut(id)?;
-        if !queue.consumers.are_present() {
-            queue.consumers.arrive(self.timer.now());
-            self.timer.cancel(Deadline::PollTimeout, id.slot());
-        }
-        queue.note_use(&mut self.timer, &mut self.index);
-        let has_to_read = queue.cursor.has_to_read();
-        if has_to_read {
-            if self.read_limit.take_unserved_turn(id.slot(), self.index.counters()) {
-                self.start_queued_read(id.slot(), max);
-            }
-            self.size_page(id.slot(), max);
-            queue = self.queues.get_mut(id)?;
-            queue.cursor.set_read_gate(self.read_limit.gate_for(queue));
-        }
-
-        let delivered = &self.index.counters().delivered;
-        let Pulled { messages, bytes, reads } = queue.pull(max, move |message| {
-            // Count first, so that the total stays right if the consumer panics.
-            delivered.add(1);
-            deliver(message);
-        });
-        queue.note_pull(&messages, &mut self.timer);
-        if let Some(reads) = &reads {
-            queue.note_reads(reads, &mut self.read_limit, self.index.counters(), &mut self.timer);
-        }
-        if has_to_read {
-            self.read_limit.note_pull(queue, max, self.index.counters());
-            queue.cursor.release_abandoned();
-        }
-        queue.post_if_ready(&self.inbox);
-        self.index.update(queue);
-        if queue.read_ahead.is_on() && matches!(messages, Ok(1..)) {
-            self.read_ahead(id.slot(), bytes);
-        }
-        messages
-    }
-
     /// A second copy of `next_ready`, for C groups with a read pool, which have no futures. If they shared the first,
     /// it would no longer be inlined for the groups without a pool.
     #[cfg(all(feature = "capi", any(test, not(loom))))]

@@ -14,7 +14,7 @@ static OF_MACHINE: AtomicU32 = AtomicU32::new(0);
 #[cfg(test)]
 thread_local! {
     /// Overrides the system's CPU number for this thread, so that a test can simulate a large machine.
-    pub(crate) static PLAYED: std::cell::Cell<Option<usize>> = const { std::cell::Cell::new(None) };
+    pub(crate) static SIMULATED_CPU: std::cell::Cell<Option<usize>> = const { std::cell::Cell::new(None) };
 }
 
 /// Returns the number of the CPU that runs this thread. It is only a hint, because the thread can migrate at any
@@ -34,7 +34,7 @@ pub(crate) fn sampled_cpu() -> usize {
 fn look_up(weight: u32) -> usize {
     let system = rseq::current_cpu().unwrap_or_else(|| ask_system(weight));
     #[cfg(test)]
-    let system = PLAYED.get().unwrap_or(system);
+    let system = SIMULATED_CPU.get().unwrap_or(system);
     number_of(system).unwrap_or_else(|| assign_number(system))
 }
 

@@ -11,7 +11,7 @@ use crate::cursor::policy::reading::{self, Fill, Need, Start};
 use crate::cursor::policy::{Options, Wait};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
-use crate::usage::{Asker, Goal, Pending, PerSource, Source};
+use crate::usage::{Goal, Pending, PerSource, Requester, Source};
 use crate::wake_up::{Callback, WakeUp};
 
 /// Whether a read has the memory to start.
@@ -260,9 +260,10 @@ impl Waiter {
     #[cold]
     #[inline(never)]
     fn make_request(&mut self, account: &Account, wait: Wait, source: Source, goal: Goal) -> Result<()> {
-        let asker = Asker::Cursor { is_for_parent: wait == Wait::Parent && source == Source::Free };
+        let requester = Requester::Cursor { is_for_parent: wait == Wait::Parent && source == Source::Free };
         let wake_up = self.wake_up.clone();
-        let request = Pending::new(account.tracker_to_ask(source), goal, asker, move || wake_up.notify())?;
+        let request =
+            Pending::new(account.tracker_to_ask(source), goal, requester, move || wake_up.notify())?;
         self.requests[source] = Some(request);
         Ok(())
     }

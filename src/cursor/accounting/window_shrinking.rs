@@ -46,7 +46,7 @@ fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
     }
     let is_awaited = account.ancestors().any(|parent| {
         window_shrinking::is_large(parent.first_request_bytes(), parent.limit())
-            && parent.note_ack_and_check_stuck(message_bytes)
+            && parent.note_ack_and_check_shrinking(message_bytes)
     });
     if !is_awaited || account.debt() == 0 {
         return 0;

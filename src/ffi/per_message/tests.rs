@@ -7,7 +7,7 @@ use crate::ffi::usage::*;
 use crate::ffi::usage_pointer::into_pointer;
 use crate::memory::Heap;
 use crate::random::{Random, rounds, sampled, unless_miri};
-use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, PLAYED};
+use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, SIMULATED_CPU};
 use crate::usage::Options;
 use std::cell::UnsafeCell;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ fn no_level_misses_a_change_or_its_limit_at_any_depth() {
 
         let mut bytes = vec![0; limits.len()];
         for step in 0..unless_miri(10_000, 40) {
-            PLAYED.set(Some(random.below(2) as usize));
+            SIMULATED_CPU.set(Some(random.below(2) as usize));
             let origin = random.below(limits.len() as u64) as usize;
             if random.one_in(20) {
                 owned += u64::from(levels[origin].usage.own());
@@ -119,7 +119,7 @@ fn concurrent_changes_are_not_lost() {
         levels.iter().step_by(2).for_each(|level| level.usage.make_sharded());
         let leaf = &levels[depth - 1];
         let work = |thread: usize| {
-            PLAYED.set(Some(thread));
+            SIMULATED_CPU.set(Some(thread));
             let mut random = Random::new(thread as u64);
             for _ in 0..unless_miri(20_000, 20) {
                 let size = if random.one_in(500) { 1 << 24 } else { random.below(2000) as i64 };

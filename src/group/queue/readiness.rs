@@ -5,7 +5,6 @@
 
 use super::Queue;
 use crate::cursor::Store;
-use crate::error::Result;
 use crate::group::policy::TWO_TICKS;
 use crate::group::timer::{Reminder, Timer};
 use crate::group::wake_up::{Event, Inbox};
@@ -66,18 +65,16 @@ impl<S: Store> Queue<S> {
         }
     }
 
-    /// Decides from the result of a pull when to post the queue next.
     #[inline(always)]
-    pub fn note_pull(&mut self, messages: &Result<usize>, timer: &mut Timer) {
+    pub fn note_successful_pull(&mut self, messages: usize) {
         self.readiness.grant_expires_at = None;
-        self.readiness.report = match messages {
-            Ok(0) => Report::NotDue,
-            Ok(_) => Report::WhenNotEmpty,
-            Err(_) => {
-                timer.remind(Reminder::FailedPull, self.id.slot());
-                Report::AfterFailure
-            }
-        };
+        self.readiness.report = if messages > 0 { Report::WhenNotEmpty } else { Report::NotDue };
+    }
+
+    pub fn note_failed_pull(&mut self, timer: &mut Timer) {
+        self.readiness.grant_expires_at = None;
+        self.readiness.report = Report::AfterFailure;
+        timer.remind(Reminder::FailedPull, self.id.slot());
     }
 
     /// Handles [`Reminder::FailedPull`], unless a pull or a departure has made it obsolete.

@@ -13,7 +13,7 @@
 //! | `refusals.rs` | The sizes of reservations that were refused | `shortage.rs` |
 //!
 //! Some paging code has to live with the rest of the tracker. `waiting/` treats the requests of cursors
-//! (`Asker::Cursor` and `Goal::Page`) specially, and `waiting/pin.rs` also waits for the pins on a reserve pool.
+//! (`Requester::Cursor` and `Goal::Page`) specially, and `waiting/pin.rs` also waits for the pins on a reserve pool.
 //! `charge.rs` has the reservations for caches and for a single level. `charge.rs` reports refusals to `shortage.rs`,
 //! and `waiting/` reports new requests.
 

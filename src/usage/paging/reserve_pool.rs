@@ -363,7 +363,7 @@ impl Usage {
     /// windows should now shrink to make room for the largest producer's reservation in line.
     /// `cursor/accounting/window_shrinking.rs` calls this when a borrowing queue acknowledges a message while the first
     /// reservation in line exceeds 5 % of the limit. This takes the tracker's lock.
-    pub(crate) fn note_ack_and_check_stuck(&self, bytes: u64) -> bool {
+    pub(crate) fn note_ack_and_check_shrinking(&self, bytes: u64) -> bool {
         let Some(pool) = self.pool() else { return false };
         let limit = self.counter.limit();
         let free = limit - self.used() as i64;

@@ -26,7 +26,7 @@ use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Order
 use crate::usage::counter::percent::lowest_usage_at;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::keys::{ADMIT, COALESCING, Keys, LOW_WATERMARK, NO_PLACE};
-use crate::usage::waiting::{Asker, Goal, Request};
+use crate::usage::waiting::{Goal, Request, Requester};
 use allocator_api2::boxed::Box;
 
 /// Why a watcher is called.
@@ -301,7 +301,7 @@ impl Usage {
         self.groups.watchers.get().is_some()
             && match request.goal {
                 Goal::Below(percent) => {
-                    request.asker == Asker::Broker && self.bytes_above(percent as u32) > 0
+                    request.requester == Requester::Broker && self.bytes_above(percent as u32) > 0
                 }
                 goal => least_free_bytes(goal).is_some(),
             }

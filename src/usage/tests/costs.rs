@@ -42,7 +42,7 @@ fn a_request_that_is_far_from_fitting_does_not_make_counting_take_the_lock() {
     thread::scope(|scope| {
         let _locked = usage.lock();
         scope.spawn(|| {
-            sync::PLAYED.set(Some(0));
+            sync::SIMULATED_CPU.set(Some(0));
             for _ in 0..10_000 {
                 usage.increase(1024).unwrap();
                 usage.decrease(1024).unwrap();

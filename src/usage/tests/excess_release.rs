@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::random::{Random, rounds, sampled, unless_miri};
-use crate::sync::PLAYED;
+use crate::sync::SIMULATED_CPU;
 use std::thread;
 
 const MESSAGE: u64 = 1024;
@@ -11,7 +11,7 @@ const MESSAGE: u64 = 1024;
 fn contend(usage: &Shared<Usage>) {
     usage.counter.shards.allocate();
     for message in 0..200 {
-        PLAYED.set(Some(message % 2));
+        SIMULATED_CPU.set(Some(message % 2));
         usage.counter.countdown.store(0, Relaxed);
         usage.increase(MESSAGE).unwrap();
         usage.decrease(MESSAGE).unwrap();
@@ -182,7 +182,7 @@ fn no_mistake_leaves_bytes_counted_and_no_correct_call_fails() {
         levels.iter().filter(|_| !random.one_in(3)).for_each(contend);
         let mut own = [0; 4];
         for _ in 0..unless_miri(2000, 50) {
-            PLAYED.set(Some(random.below(2) as usize));
+            SIMULATED_CPU.set(Some(random.below(2) as usize));
             let (index, bytes) = (random.below(4) as usize, 1 + random.below(2000));
             let usage = &levels[index];
             sharded += u64::from(usage.is_sharded());
@@ -216,7 +216,7 @@ fn threads_that_release_twice_neither_raise_nor_lower_the_limit() {
         let work = |number: usize| {
             let (mut random, queue) = (Random::new(number as u64), &queues[number % 2]);
             for _ in 0..unless_miri(100_000, 20) {
-                PLAYED.set(Some(random.below(2) as usize));
+                SIMULATED_CPU.set(Some(random.below(2) as usize));
                 queue.try_admit(MESSAGE).unwrap_or_else(|_| queue.increase(MESSAGE).unwrap());
                 assert!(queue.decrease(MESSAGE).is_ok() || makes_mistakes);
                 match random.below(100) {

@@ -40,7 +40,7 @@ fn a_request_is_granted_when_the_last_byte_that_it_needs_is_released() {
         usage.decrease(1).unwrap();
         assert!(is_granted());
     }
-    let below = Pending::new(&usage, Goal::Below(50), Asker::Broker, || {}).unwrap();
+    let below = Pending::new(&usage, Goal::Below(50), Requester::Broker, || {}).unwrap();
     usage.set_bytes(500).unwrap();
     assert!(!below.is_granted());
     usage.decrease(1).unwrap();
@@ -113,7 +113,7 @@ fn far_from_limits_and_thresholds_a_count_takes_no_lock() {
     thread::scope(|scope| {
         let _locked = (queue.lock(), broker.lock_inside_timer());
         scope.spawn(|| {
-            sync::PLAYED.set(Some(0));
+            sync::SIMULATED_CPU.set(Some(0));
             for _ in 0..10_000 {
                 queue.increase(1024).unwrap();
                 queue.try_reserve(1024).unwrap();

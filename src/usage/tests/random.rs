@@ -6,7 +6,7 @@ use super::waiting::keys::{Keys, NO_NEED};
 use super::waiting::treap::{Node, Treap};
 use super::*;
 use crate::random::{rounds, sampled, unless_miri};
-use crate::sync::{AtomicI64, Mutex, PLAYED};
+use crate::sync::{AtomicI64, Mutex, SIMULATED_CPU};
 use fastrand::Rng;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -207,7 +207,7 @@ fn precharge_changes_no_result() {
             if step % 10_000 == 0 {
                 goal = limit * random.choice([percentages[0], percentages[1], 100, 0, 50]).unwrap() / 100;
             }
-            PLAYED.set(Some(random.usize(0..8)));
+            SIMULATED_CPU.set(Some(random.usize(0..8)));
             let most = if random.i64(0..500) == 0 { limit / 10 } else { limit / 5000 };
             let amount = random.i64(1..=most);
             if (bytes < goal) == (random.i64(0..5) == 0) && amount <= bytes {

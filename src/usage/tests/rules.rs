@@ -110,7 +110,7 @@ fn without_ticks_requests_that_fit_at_once_do_not_cause_bytes_to_be_set_aside() 
     usage.close();
 }
 
-const CURSOR: Asker = Asker::Cursor { is_for_parent: false };
+const CURSOR: Requester = Requester::Cursor { is_for_parent: false };
 
 fn page(usage: &Shared<Usage>, bytes: i64) -> Pending {
     Pending::new(usage, Goal::Page { bytes, start: 50, end: 100 }, CURSOR, || {}).unwrap()

@@ -20,7 +20,7 @@ impl Sleeper {
     }
 
     fn queued_after(milliseconds: u64, usage: &Shared<Usage>, goal: Goal) -> Sleeper {
-        let request = OwnRequest::new(Request::new(usage, goal, Asker::Broker, None)).unwrap();
+        let request = OwnRequest::new(Request::new(usage, goal, Requester::Broker, None)).unwrap();
         let node = Node::new(request.ticket, keys::Keys::NONE, request.share(), usage.heap()).unwrap();
         usage.lock().waiters.get_or_allocate(usage.heap()).unwrap().requests.insert(node);
         pass_time(milliseconds);
@@ -102,7 +102,7 @@ fn a_request_that_is_cancelled_while_being_woken_does_not_block_the_next_one() {
 #[test]
 fn a_thread_does_not_wake_before_its_alarm() {
     let usage = Usage::new(Options::default(), &Heap::default()).unwrap();
-    let request = Request::new(&usage, SPACE, Asker::Broker, None);
+    let request = Request::new(&usage, SPACE, Requester::Broker, None);
     assert_eq!(request.sleep(None), None);
     assert!(request.since.elapsed() >= SHORTEST_STALL);
     let set_at = sync::now();

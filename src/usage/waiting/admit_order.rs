@@ -22,7 +22,7 @@
 
 use super::goal::Goal;
 use super::keys::{ADMIT, OWN_ADMIT};
-use super::request::{Asker, Request};
+use super::request::{Request, Requester};
 use super::waiters::Waiters;
 use crate::sync::Ordering::Relaxed;
 use crate::usage::tracker::Usage;
@@ -47,7 +47,7 @@ impl Request {
     fn is_own_admit_at(&self, level: &Usage) -> bool {
         matches!(self.goal, Goal::Admit(_))
             && !self.is_sleeper()
-            && !matches!(self.asker, Asker::Cursor { .. })
+            && !matches!(self.requester, Requester::Cursor { .. })
             && level.parent.is_some()
             && ptr::eq(level, &**self.origin)
     }

@@ -23,7 +23,7 @@ use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
 use super::keys::{FOR_SPACE, Keys, QUEUED};
 use super::pin::{Access, OwnRequest};
-use super::request::{Asker, Doom, Outcome, Request, Stage};
+use super::request::{Doom, Outcome, Request, Requester, Stage};
 use super::timer;
 use super::treap::{Node, Removed};
 use super::waiters::Waiters;
@@ -62,7 +62,7 @@ pub(super) enum Answer {
 impl Shared<Usage> {
     /// Makes a request, and blocks the calling thread until the request ends or times out.
     pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
-        let request = self.submit(Request::new(self, goal, Asker::Broker, None))?;
+        let request = self.submit(Request::new(self, goal, Requester::Broker, None))?;
         let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
         loop {
             if let Some(outcome) = request.sleep(deadline) {
@@ -100,7 +100,8 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
         store_ticket: impl FnOnce(u64),
     ) -> Result<Option<u64>> {
-        let request = self.with_callback(goal, Asker::Broker, move |outcome| callback(outcome.result()))?;
+        let request =
+            self.with_callback(goal, Requester::Broker, move |outcome| callback(outcome.result()))?;
         match self.submit_async(request, store_ticket)? {
             (request, Answer::Later) => Ok(Some(request.ticket)),
             (_, Answer::Now(outcome)) => outcome.result().map(|()| None),
@@ -110,11 +111,11 @@ impl Shared<Usage> {
     pub(super) fn with_callback(
         &self,
         goal: Goal,
-        asker: Asker,
+        requester: Requester,
         callback: impl Fn(Outcome) + Send + Sync + 'static,
     ) -> Result<Request> {
         let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        Ok(Request::new(self, goal, asker, Some(unsize_box!(callback))))
+        Ok(Request::new(self, goal, requester, Some(unsize_box!(callback))))
     }
 
     /// Submits a request whose outcome goes to a callback or a waker, and returns without blocking.
@@ -138,7 +139,7 @@ impl Shared<Usage> {
                 return Err(error);
             }
         }
-        if let Asker::Cursor { .. } = request.asker {
+        if let Requester::Cursor { .. } = request.requester {
             request.payer().refusals.fetch_add(1, Relaxed);
         }
         let wakeups = match request.goal {
@@ -155,7 +156,7 @@ impl Shared<Usage> {
         let (mut next, end) = (0, sync::next_number());
         let is_waived = |request: &Request| {
             let Goal::Below(percent) = request.goal else { return false };
-            request.asker == Asker::Broker
+            request.requester == Requester::Broker
                 && request.origin.is_same(self)
                 && self.bytes_above(percent as u32) <= paging_bytes
         };
@@ -174,7 +175,7 @@ impl Shared<Usage> {
     pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
         let locked = self.lock();
         let (ending, wakeups) =
-            match locked.waiters.get(ticket).filter(|it| it.asker == Asker::Broker).cloned() {
+            match locked.waiters.get(ticket).filter(|it| it.requester == Requester::Broker).cloned() {
                 Some(request) => {
                     self.with_origin_pinned(locked, request, |request| request.end(Outcome::Cancelled))
                 }
@@ -230,10 +231,12 @@ impl Shared<Usage> {
         let changed_at = sync::next_number();
         drop(locked);
         self.run_wakeups(wakeups);
-        self.end_all(Doom::NewLimit, |request| match request.asker {
+        self.end_all(Doom::NewLimit, |request| match request.requester {
             _ if request.ticket > changed_at => None,
-            Asker::Broker | Asker::Future => request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit)),
-            Asker::Cursor { .. } => Some(Outcome::AskAgain),
+            Requester::Broker | Requester::Future => {
+                request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit))
+            }
+            Requester::Cursor { .. } => Some(Outcome::AskAgain),
         });
     }
 
@@ -318,7 +321,7 @@ impl Usage {
                 std::mem::swap(&mut locked.waiters, &mut spare);
             }
         }
-        let is_for_broker = !matches!(request.asker, Asker::Cursor { .. });
+        let is_for_broker = !matches!(request.requester, Requester::Cursor { .. });
         if locked.is_stopped || is_for_broker && request.origin.is_destroyed.load(Relaxed) {
             return Err(Error::Stopped);
         }
@@ -332,7 +335,7 @@ impl Usage {
         }
         let waiters = locked.waiters.get_mut().ok_or(Error::Internal)?;
         waiters.waiting += u64::from(request.is_for_space_at(self));
-        waiters.timer.futures += u32::from(request.asker == Asker::Future);
+        waiters.timer.futures += u32::from(request.requester == Requester::Future);
         waiters.requests.insert(node);
         Ok(())
     }
@@ -390,7 +393,7 @@ impl Usage {
         let node = waiters.requests.remove(ticket);
         // A future that is granted while it is queued here was retried by this level's notifier, which is about to
         // update the bounds anyway.
-        let is_granted_future = request.asker == Asker::Future && request.is_granted();
+        let is_granted_future = request.requester == Requester::Future && request.is_granted();
         let was_queued = node.as_ref().is_some_and(|node| node.keys.has(QUEUED)) && !is_granted_future;
         let was_waking = waiters.waking.take_if(|waking| waking.get() == ticket).is_some();
         let was_awaited = waiters.awaited_admit.take_if(|awaited| awaited.get() == ticket).is_some();
@@ -403,7 +406,7 @@ impl Usage {
             Wakeups::NotNeeded
         };
         let needs_no_timer =
-            node.is_some() && request.asker == Asker::Future && waiters.timer.remove_future();
+            node.is_some() && request.requester == Requester::Future && waiters.timer.remove_future();
         if node.is_some() && request.is_for_space_at(self) {
             waiters.waiting -= 1;
             locked.waits += u64::from(waited.is_some());
@@ -440,7 +443,7 @@ impl Access<'_> {
             && !matches!(charge, Charge::RefusedBy(refusing) if std::ptr::eq(refusing, level))
         {
             match charge {
-                Charge::Counted if self.asker == Asker::Future => still_queued_at = Some(level),
+                Charge::Counted if self.requester == Requester::Future => still_queued_at = Some(level),
                 _ => level.dequeue(&self),
             }
             self.moved_from.store(level.address(), Relaxed);

@@ -5,7 +5,7 @@
 
 use super::goal::Goal;
 use super::pin::OwnRequest;
-use super::request::{Asker, Outcome, Request};
+use super::request::{Outcome, Request, Requester};
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::counter::Wakeups;
@@ -32,10 +32,10 @@ impl Pending {
     pub fn new(
         usage: &Shared<Usage>,
         goal: Goal,
-        asker: Asker,
+        requester: Requester,
         notify: impl Fn() + Send + Sync + 'static,
     ) -> Result<Pending> {
-        Pending::submit(usage, usage.with_callback(goal, asker, move |_| notify())?)
+        Pending::submit(usage, usage.with_callback(goal, requester, move |_| notify())?)
     }
 
     fn submit(usage: &Shared<Usage>, request: Request) -> Result<Pending> {

@@ -20,7 +20,7 @@ use super::goal::Goal;
 use super::keys::{
     ADMIT, COALESCING, FOR_SPACE, FUTURE, Keys, LOW_WATERMARK, NO_NEED, NO_PLACE, QUEUED, SLEEPER,
 };
-use super::request::{Asker, Request};
+use super::request::{Request, Requester};
 use super::small_queues::ChildUsage;
 use super::timer::Subscription;
 use super::treap::{Node, Treap};
@@ -125,14 +125,14 @@ impl Waiters {
         let mut new = Keys { kinds: QUEUED, ..Keys::NONE };
         new.kinds |=
             if request.is_sleeper() { SLEEPER } else { 0 } | if is_coalescing { COALESCING } else { 0 };
-        if request.asker == Asker::Future {
+        if request.requester == Requester::Future {
             new.kinds |= FUTURE;
             self.timer.include(request.ticket);
         }
         match request.goal {
             Goal::Below(percent) => {
                 new.below = percent;
-                new.kinds |= if request.asker == Asker::Broker { LOW_WATERMARK } else { 0 };
+                new.kinds |= if request.requester == Requester::Broker { LOW_WATERMARK } else { 0 };
             }
             Goal::Page { .. } => new.need = request.goal.need(limit),
             Goal::Admit(_) => new.kinds |= ADMIT,
@@ -142,7 +142,8 @@ impl Waiters {
             Goal::Reserve(bytes) => {
                 new.need = if is_coalescing { bytes.max(limit / COALESCING_DIVISOR) } else { bytes };
                 new.place = request.ticket;
-                new.producer_bytes = if matches!(request.asker, Asker::Cursor { .. }) { 0 } else { bytes };
+                new.producer_bytes =
+                    if matches!(request.requester, Requester::Cursor { .. }) { 0 } else { bytes };
                 if child_usage.is_some_and(|child_usage| self.fairness.may_bypass(child_usage, limit)) {
                     new.small_queue_need = new.need;
                 }

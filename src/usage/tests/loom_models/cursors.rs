@@ -7,9 +7,9 @@ fn a_page_and_a_producer_do_not_take_the_same_space() {
     model(2, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let (goal, asker) =
-            (Goal::Page { bytes: 8, start: 50, end: 100 }, Asker::Cursor { is_for_parent: false });
-        let mut page = Pending::new(&usage, goal, asker, || ()).unwrap();
+        let (goal, requester) =
+            (Goal::Page { bytes: 8, start: 50, end: 100 }, Requester::Cursor { is_for_parent: false });
+        let mut page = Pending::new(&usage, goal, requester, || ()).unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-10));
         let reserved = usage.try_reserve(4).map_or(0, |()| 4);
         let taken = page.take() as i64;

@@ -259,7 +259,7 @@ fn a_dropped_request_keeps_no_bytes() {
     model(2, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let pending = Pending::new(&usage, Goal::Reserve(4), Asker::Broker, || ()).unwrap();
+        let pending = Pending::new(&usage, Goal::Reserve(4), Requester::Broker, || ()).unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-10));
         drop(pending);
         other.join().unwrap();
@@ -296,7 +296,7 @@ fn the_older_of_two_admits_is_granted() {
         let parent = tracker(10, None);
         let child = tracker(10, Some(&parent));
         child.change(10);
-        let ask = |usage| Pending::new(usage, Goal::Admit(10), Asker::Broker, || ()).unwrap();
+        let ask = |usage| Pending::new(usage, Goal::Admit(10), Requester::Broker, || ()).unwrap();
         let (older, younger) = (ask(&parent), ask(&child));
         let other = spawn(1, &child, |child| child.change(-1));
         child.change(-1);
@@ -307,7 +307,7 @@ fn the_older_of_two_admits_is_granted() {
 
 /// Returns a request for so many bytes that it fills both levels, so that no second one can be granted.
 fn large_admit(usage: &Shared<Usage>) -> Pending {
-    Pending::new(usage, Goal::Admit(20), Asker::Broker, || ()).unwrap()
+    Pending::new(usage, Goal::Admit(20), Requester::Broker, || ()).unwrap()
 }
 
 /// A release at the child makes this thread move the older request to the parent, which is still full. Meanwhile, the
