@@ -12,9 +12,9 @@ pub(crate) struct Evicted {
     pub bytes: u64,
 }
 
-/// Evictions. Those that return bytes leave it to the caller to release them.
+/// The methods that return a number of bytes leave it to their caller to release those bytes.
 impl<S: Store> Cursor<S> {
-    /// Evicts the newest messages whose sequence is above `after`, until so many bytes are free or none is left.
+    /// Evicts the newest messages whose sequence number is above `after`, until `bytes` are free or none is left.
     pub(super) fn evict_newest(&mut self, bytes: u64, after: u64) -> u64 {
         let (mut freed, mut end) = (0, END);
         while freed < bytes
@@ -41,7 +41,8 @@ impl<S: Store> Cursor<S> {
         self.diagnosis.forget_previous_page();
     }
 
-    /// The consumers have left, so the queue keeps only a few borrowed bytes. The others become reserved bytes.
+    /// Evicts most of what the queue has borrowed, because its consumers have left. The freed bytes become reserved
+    /// bytes.
     pub(super) fn evict_after_departure(&mut self) {
         let excess = borrowing::excess_after_departure(&self.account);
         self.account.uncharge_turn_to_reserved();

@@ -1,7 +1,8 @@
 //! The queries and operations that a cursor offers only to its group.
 //!
 //! A group needs more control over a cursor than a broker does, so these methods are crate-private. The cursor never
-//! calls the group. `read_limit.rs` adds the methods for the read limit, and `read_ahead.rs` those for read-ahead.
+//! calls the group. The methods for evictions, the read limit, read-ahead and missing messages are in the files of
+//! those features.
 
 use super::accounting::account::Membership;
 use super::accounting::window_shrinking;
@@ -216,8 +217,8 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Like `pull` with a `max` above 0, but also returns what its reads have done, if it has started any. Pass the read
-    /// limit's `gate` exactly if the queue [has to read](Cursor::has_to_read).
+    /// Like `pull` with a `max` above 0, but also returns what its reads have done, if it has started any. Pass the
+    /// read limit's `gate` exactly if the queue [has to read](Cursor::has_to_read).
     #[inline(always)]
     pub(crate) fn pull_for_group(
         &mut self,
@@ -269,7 +270,8 @@ impl<S: Store> Cursor<S> {
         });
     }
 
-    /// Calls [`window_shrinking::leave_fifo_half`] for a queue that has become idle, so that its debt does not block turns.
+    /// Calls [`window_shrinking::leave_fifo_half`] for a queue that has become idle, so that its debt does not block
+    /// turns.
     pub(crate) fn leave_fifo_half(&mut self) {
         self.call(Notify::IfReady, |cursor| window_shrinking::leave_fifo_half(&mut cursor.account));
     }

@@ -20,9 +20,9 @@ use allocator_api2::vec::Vec;
 
 /// What a pull can read if the cache lacks the next message.
 pub(super) enum NextRange {
-    /// No message of it has a body in memory, unless the queue releases bodies: see `Cache::evicted_range`.
+    /// No message in this range has a body in memory, unless the queue releases bodies (see `Cache::evicted_range`).
     Readable(Range),
-    /// Nothing, until the host pushes, commits or finishes a read, or the turn of a queued read comes.
+    /// There is nothing to read until the broker pushes, commits or completes a read, or a queued read gets its turn.
     None(Wait),
 }
 
@@ -40,8 +40,8 @@ struct Cached {
 }
 
 impl<S: Store> Cursor<S> {
-    /// Returns the oldest messages that are only in the store. The reason of a wait holds if the cache lacks the
-    /// next message.
+    /// Returns the oldest messages that are only in the store. If there are none to read, the reason for waiting is
+    /// valid only while the cache lacks the next message.
     #[inline(always)]
     pub(super) fn next_range(&self) -> NextRange {
         let (first_evicted, first_of_backlog) = (self.cache.first_evicted(), self.backlog.first_sequence());
@@ -61,7 +61,7 @@ impl<S: Store> Cursor<S> {
         NextRange::Readable(Range { last: range.last.min(first_uncommitted - 1), ..range })
     }
 
-    /// What the rules need to know of a queue that has to read.
+    /// Returns the state of a queue that has to read, as input for the rules in `policy/`.
     #[inline]
     pub(super) fn need(&self) -> Need {
         // Some of the uncommitted messages may be in the backlog. Then this misses a message that could be evicted.
@@ -81,7 +81,7 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// Reads, or evicts to make a read possible, for a pull of so many messages.
+    /// Reads for a pull of `credit` messages, or evicts to make that read possible.
     #[inline(never)]
     pub(super) fn load(&mut self, credit: usize) -> Result<Step> {
         let range = match self.next_range() {
@@ -92,7 +92,8 @@ impl<S: Store> Cursor<S> {
         if self.must_queue_read() && self.try_queue_read_without_memory() {
             return Ok(Step::MustWait(Wait::Commit));
         }
-        // Consumers that return may need the bytes that they have left. A queue that waits gets them in its turn.
+        // Returning consumers may need the bytes that their last pull has abandoned. A queue with a request gets them
+        // in its turn instead.
         if !self.waiter.has_request() {
             self.account.adopt_abandoned();
         }
@@ -101,8 +102,8 @@ impl<S: Store> Cursor<S> {
         match self.waiter.reserve_or_request(&mut self.account, &mut self.fill, &self.options, &need)? {
             Memory::Reserved if self.must_queue_read() => self.read_state.queued = QueuedRead::InLine,
             Memory::Reserved => self.start_read(range, credit, &need)?,
-            // Later messages must not keep the memory that the next ones need. On the turn of a queued read, consumers may
-            // have returned the next ones.
+            // Later messages must not keep the memory that the next ones need. On the turn of a queued read, consumers
+            // may have returned the next ones.
             Memory::Requested(_) if need.can_evict && !self.has_next() => {
                 let bytes = reading::bytes_to_evict(
                     self.quota_bytes,
@@ -117,7 +118,8 @@ impl<S: Store> Cursor<S> {
         Ok(Step::Made)
     }
 
-    /// Chooses the size of a page, reserves its bytes, and asks the store. `policy/reading.rs` lists all that bounds that size.
+    /// Chooses the size of a page, reserves its bytes, and asks the store. `policy/reading.rs` lists all that bounds
+    /// that size.
     fn start_read(&mut self, range: Range, credit: usize, need: &Need) -> Result<()> {
         let usage = self.account.usage();
         let facts = PageFacts {
@@ -149,7 +151,7 @@ impl<S: Store> Cursor<S> {
 
     #[inline(always)]
     pub(super) fn new_read(&self, range: Range, messages: Bound, bytes: Bound) -> Read {
-        // Some stores take 0 bytes for "no limit".
+        // Some stores would interpret 0 bytes as "no limit".
         let fetch = Fetch { first: range.first, last: range.last, max_bytes: bytes.max.max(1) };
         let end_of_committed = self.uncommitted.first_position().unwrap_or(self.backlog.end());
         let is_reread = range.first < self.backlog.first_sequence();
@@ -185,14 +187,15 @@ impl<S: Store> Cursor<S> {
         }
         page.truncate(count.unwrap_or(0));
         let result = self.finish_read(read, count, &page);
-        // Nobody waited for what this pull could reserve itself, so no callback follows unless another thread has asked since.
+        // This pull could reserve these bytes, so nobody was waiting for them. Releasing them therefore runs no
+        // callback, unless another thread has made a request since.
         if !self.holds_page() {
             self.account.release_reserved_up_to(reserved_for_page);
         }
         result
     }
 
-    /// The store has finished a read in the background.
+    /// Completes the read that the store has run in the background.
     pub(super) fn finish_background_read(&mut self, page: Result<&[Message]>) -> Result<()> {
         let read = self.read_state.take_read()?;
         Ok(self.finish_taken_read(read, page))
@@ -215,7 +218,7 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// Caches or discards each message of a page, of which the store says that it has `count`.
+    /// Caches or discards each message of a page, for which the store has returned `count`.
     fn finish_read(&mut self, mut read: Read, count: Result<usize>, page: &[Message]) -> Result<()> {
         let checked = count.and_then(|count| check_page(read.fetch(), read.max_messages(), count, page));
         match checked.and_then(|()| self.cache_page(&mut read, page)) {
@@ -256,7 +259,7 @@ impl<S: Store> Cursor<S> {
         self.diagnosis.last_cause = Some(cause);
     }
 
-    /// `cached` are some messages of the page, in its order.
+    /// Discards the messages of `page` that are not in `cached`, which must be in the same order.
     pub(super) fn discard_others(&mut self, page: &[Message], cached: &[Message]) {
         if cached.len() == page.len() {
             return;
@@ -264,7 +267,7 @@ impl<S: Store> Cursor<S> {
         let mut cached = cached.iter().peekable();
         for message in page {
             let is_cached = cached.next_if_eq(&message).is_some();
-            // A store may have written fewer messages than it says. The others have no sequence, and no body.
+            // If the store has written fewer messages than it reported, the other entries are empty and have no body.
             if !is_cached && message.sequence > 0 {
                 self.store.discard(message);
             }
@@ -327,7 +330,8 @@ impl<S: Store> Cursor<S> {
         // The read has dealt with all sequences before this one. An empty page says that the range has no messages.
         let end = match (first_left_out, page.last()) {
             (Some(left_out), _) => left_out.sequence,
-            // Skipping the rest of a withdrawn span keeps a large rollback from costing a read for each page of its rows.
+            // Skipping the rest of a withdrawn span keeps a large rollback from costing a read for each page of its
+            // rows.
             (None, Some(last_read)) => last_read.sequence.max(withdrawn_through) + 1,
             (None, None) => last + 1,
         };
@@ -359,8 +363,8 @@ impl<S: Store> Cursor<S> {
         Ok(Cached { messages, cut_by })
     }
 
-    /// Whether a read that has dealt with all sequences before `end` has caught up with the writes. The length of its page does not
-    /// tell, since a store may stop early.
+    /// Whether a read that has dealt with all sequences before `end` has caught up with the writes. The length of its
+    /// page does not tell, since a store may stop early.
     fn has_read_all_committed(&self, read: &Read, end: u64) -> bool {
         let position = read.end_of_committed();
         let later_messages = self.backlog.pushed_since(position);

@@ -1,5 +1,5 @@
-//! The cursor's side of the read limit. `group/read_limit.rs` explains the limit, and decides when a queue's turn at the
-//! store comes.
+//! The cursor's side of the read limit. `group/read_limit.rs` explains the limit, and decides when a queue's turn at
+//! the store comes.
 //!
 //! If a read has to wait for the read limit, the group closes the cursor's [`ReadGate`] before the pull, which then
 //! queues the read instead of starting it. On its turn at the store, the cursor reads without another pull, because

@@ -52,7 +52,7 @@ impl<S: Store> Cursor<S> {
         count
     }
 
-    /// The messages are gone for which the requests were made.
+    /// Drops the size estimates and the requests for memory, because the messages that they were based on are gone.
     pub(super) fn forget_sizes(&mut self) {
         self.read_state.forget_sizes();
         self.stop_wanting_memory();
@@ -76,7 +76,8 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// A purge cuts the backlog only up to the oldest uncommitted write, so this withdraws the committed messages behind it.
+    /// A purge cuts the backlog only up to the oldest uncommitted write, so this withdraws the committed messages
+    /// behind it.
     pub(super) fn withdraw_purged(&mut self) {
         self.trim_withdrawn();
         let mut write = self.uncommitted.first_sequence();
@@ -88,8 +89,8 @@ impl<S: Store> Cursor<S> {
         }
     }
 
-    /// The broker has to delete a committed message before it removes it. Only a few such removals get a span, because one
-    /// for each would let a queue whose messages expire unread grow without bound.
+    /// The broker has to delete a committed message before it removes it. Only a few such removals get a span, because
+    /// one for each would let a queue whose messages expire unread grow without bound.
     pub(super) fn withdraw_removed(&mut self, sequence: u64) {
         if let Some(position) = self.uncommitted.position_of(sequence) {
             self.withdraw(Span { after: position.previous, last: sequence });

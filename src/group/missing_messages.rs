@@ -1,4 +1,5 @@
-//! The group's side of stopping a queue at messages that its store has left out. `cursor/missing_messages/mod.rs` has the rule.
+//! The group's side of stopping a queue at messages that its store has left out. `cursor/missing_messages/mod.rs` has
+//! the rule.
 //!
 //! The group reviews each held page every two ticks, and at once after a removal that may have completed it. Its gauge
 //! is the sum over its stopped queues. Only a read, a removal or a late acknowledgement changes a queue's part, so
@@ -12,49 +13,20 @@ use crate::cursor::{Cursor, Store};
 use crate::error::Result;
 
 impl<S: Store> Group<S> {
-    /// Returns the number of committed messages at which queues have stopped, because the store keeps leaving them out
-    /// of its pages.
-    ///
-    /// In a healthy broker, it is 0. Otherwise, see [`skip_missing`](Group::skip_missing). Purging or removing a queue
-    /// resets that queue's part.
-    ///
-    /// The number is a lower bound, because a queue cannot prove every skip:
-    ///
-    /// - It covers recovered messages only after [`open_counted`](Group::open_counted), and nothing in a queue with
-    ///   `store_expires_rows`.
-    /// - If a backlog's sequence numbers have gaps, a skipped row can pass for one of them. The queue then stops only
-    ///   at the end of that backlog, after it has delivered later messages. Removed messages count as such gaps once
-    ///   the queue remembers 64 separate runs of removed or aborted ones, and aborted messages beyond 4,096 runs.
-    /// - With such gaps, removing a message that is already gone, as when expiry races with an acknowledgement, can
-    ///   hide a skip altogether. So can opening another range without a count, a failed allocation, or a backlog of
-    ///   over four billion messages.
-    /// - It cannot detect a row with the right sequence number but the wrong body, or a lost row that no read has asked
-    ///   for yet.
-    ///
-    /// It runs no callbacks. Other threads can get the same number from a [`monitor`](Group::monitor).
+    /// Returns the number of messages at which queues have stopped, because their stores keep leaving them out. See
+    /// [`owning::Group::missing_messages`](crate::owning::Group::missing_messages).
     pub fn missing_messages(&self) -> u64 {
         self.index.counters().missing.get()
     }
 
-    /// Returns one queue's part of [`missing_messages`](Group::missing_messages): the committed messages at which it
-    /// has stopped.
-    ///
-    /// It runs no callbacks; see [`Group`] for the threading rules.
-    ///
-    /// # Errors
-    /// [`Error::Misuse`](crate::Error::Misuse) if the queue is not in this group.
+    /// Returns the number of missing messages at which one queue has stopped. See
+    /// [`owning::Group::queue_missing_messages`](crate::owning::Group::queue_missing_messages).
     pub fn queue_missing_messages(&self, queue: QueueId) -> Result<u64> {
         Ok(self.queues.get(queue)?.cursor.missing_messages())
     }
 
-    /// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
-    ///
-    /// [`owning::Group::skip_missing`](crate::owning::Group::skip_missing) explains when to call it, and what it covers.
-    ///
-    /// It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the threading rules.
-    ///
-    /// # Errors
-    /// [`Error::Misuse`](crate::Error::Misuse) if the queue is not in this group.
+    /// Gives up the messages at which a queue has stopped, so that it delivers the later ones. See
+    /// [`owning::Group::skip_missing`](crate::owning::Group::skip_missing).
     pub fn skip_missing(&mut self, queue: QueueId) -> Result<()> {
         self.remove_with(queue, Cursor::skip_missing)
     }

@@ -108,8 +108,8 @@ pub fn window(in_flight_bytes: u64, credit_bytes: u64, page_bytes: u64) -> u64 {
     in_flight_bytes.saturating_add(credit_bytes).min(page_bytes)
 }
 
-/// What evictions leave in a queue's cache. Less than the prefetch window would throttle its consumers. With consumers it
-/// is never 0, or the page of an asynchronous read could be evicted before every pull.
+/// What evictions leave in a queue's cache. Less than the prefetch window would throttle its consumers. With consumers
+/// it is never 0, or the page of an asynchronous read could be evicted before every pull.
 pub fn quota(base_quota: u64, window: u64, has_consumers: bool) -> u64 {
     if has_consumers { base_quota.max(window).max(1) } else { 0 }
 }

@@ -20,8 +20,8 @@ use std::ops::Range;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct QueueId(NonZeroU64);
 
-/// The lower bits of an ID are its slot. The others are from a counter of the process, which repeats only after 2^39
-/// steps.
+/// The lower bits of an ID are its slot. The others come from a process-wide counter, which repeats only after 2^39
+/// increments.
 const SLOT_BITS: u32 = 24;
 const MAX_QUEUES: usize = 1 << SLOT_BITS;
 
@@ -39,7 +39,7 @@ impl QueueId {
     }
 
     fn new(slot: Slot) -> QueueId {
-        // The highest bit is set, so that no small number, such as a sequence, is taken for an ID.
+        // The highest bit is set, so that no small number, such as a sequence number, is mistaken for an ID.
         const HIGHEST_BIT: NonZeroU64 = NonZeroU64::new(1 << 63).unwrap();
         QueueId(HIGHEST_BIT | sync::next_number() << SLOT_BITS | u64::from(slot))
     }
@@ -54,7 +54,7 @@ type Occupant<T> = (QueueId, Box<T, Heap>);
 
 pub(super) struct QueueTable<T> {
     slots: Vec<Option<Occupant<T>>, Heap>,
-    /// It has room for all slots, so that a removal cannot fail.
+    /// The free slots. The list has capacity for all slots, so that a removal cannot fail.
     free: Vec<Slot, Heap>,
 }
 
@@ -63,12 +63,12 @@ impl<T> QueueTable<T> {
         QueueTable { slots: Vec::new_in(heap.clone()), free: Vec::new_in(heap.clone()) }
     }
 
-    /// How many there are, the free ones included.
+    /// Returns the number of slots, including the free ones.
     pub fn count(&self) -> usize {
         self.slots.len()
     }
 
-    /// Returns an ID for the next `insert`, which then needs no memory.
+    /// Returns an ID for the next `insert`, and allocates in advance so that it cannot fail.
     pub fn prepare_insert(&mut self) -> Result<QueueId> {
         if let Some(slot) = self.free.last() {
             return Ok(QueueId::new(*slot));
@@ -125,7 +125,7 @@ impl<T> QueueTable<T> {
         self.slots[slots].iter().flatten().map(|(_, value)| &**value)
     }
 
-    /// Returns the IDs from the slot `first` on. It reads no value, since each would cost a cache miss.
+    /// Returns the IDs from the slot `first` on. It does not touch the queues, because each would cost a cache miss.
     pub fn ids_from(&self, first: usize) -> impl Iterator<Item = QueueId> {
         self.slots.get(first..).unwrap_or_default().iter().flatten().map(|(id, _)| *id)
     }

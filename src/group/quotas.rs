@@ -1,8 +1,8 @@
 //! Weighted quotas, which divide memory by how fast each queue is consumed.
 //!
 //! Without weights, a queue whose consumer hangs would keep as much memory as one that delivers a thousand messages per
-//! second. Beside 2,000 such queues, the busy ones would get pages of a few messages, and make seven times the necessary
-//! reads.
+//! second. Beside 2,000 such queues, the busy ones would get pages of a few messages, and make seven times the
+//! necessary reads.
 //!
 //! # The rule
 //! A queue's *weight* is the square root of the messages that it has recently consumed per 100 ticks, from 1 to 255.
@@ -136,8 +136,8 @@ pub fn base_quota(level: &Usage) -> u64 {
 /// Returns the size of a page for this quota, after the evictions that precede a read.
 ///
 /// Quotas add up to a quarter of the limit, which leaves most of the memory to caches that nobody uses. Pages of four
-/// quotas add up to the whole limit. They fit if most of the limit is available to queues, because a cache that is being
-/// consumed holds half a page on average.
+/// quotas add up to the whole limit. They fit if most of the limit is available to queues, because a cache that is
+/// being consumed holds half a page on average.
 ///
 /// If evictions have not brought the usage below their threshold, a page has only one quota. They would cut a larger
 /// one back before its delivery, and the bytes reserved for the reads would raise the usage to where pages have to

@@ -41,7 +41,8 @@
 //!   been purged, lacks memory, or its store answers at once, the slot stays free for the next queue.
 //! - **Only finitely many turns come first.** Every queue joins at the back, and stays until its turn or its removal.
 //! - **Memory and turn coincide.** A queue that lacks memory on its turn waits for it as it would without a limit
-//!   (`cursor/accounting/borrowing.rs`). It keeps what a parent grants, so others cannot take that away before its next turn.
+//!   (`cursor/accounting/borrowing.rs`). It keeps what a parent grants, so others cannot take that away before its next
+//!   turn.
 
 use super::Group;
 use super::lists::{Lists, Slot, grow_to};
@@ -204,7 +205,7 @@ impl ReadLimit {
         }
     }
 
-    /// A queue is removed. Its read no longer counts, because the broker will not report its end.
+    /// Forgets a queue that is being removed. Its read no longer counts, because the broker will not report its end.
     pub fn forget<S: Store>(&mut self, queue: &Queue<S>, counters: &Counters) {
         self.running -= u64::from(self.has_slot(queue));
         counters.queued_reads.subtract(queue.cursor.has_queued_read().into());
@@ -274,29 +275,8 @@ impl ReadLimit {
 }
 
 impl<S: Store> Group<S> {
-    /// Replaces the default limit on the store reads that the group has in progress at once; 0 means no limit.
-    ///
-    /// Without a limit, thousands of backlogs would reserve memory for reads that only wait for a connection, and pages
-    /// would shrink. The default limit applies from 70 % usage, and allows one read for every 4 MiB of the memory
-    /// limit, divided among the tracker's groups. A smaller group still gets eight reads, with smaller pages.
-    ///
-    /// Set your own limit if the store has more connections than that can keep busy: about four reads per connection,
-    /// or two if the memory limit is below 64 MiB. It applies at any usage, and does not shorten pages. You can change
-    /// it at any time, and reads in progress are not affected.
-    ///
-    /// At either limit, further queues wait in FIFO order without reserving a page, and
-    /// [`next_ready`](Group::next_ready) starts each read when its turn comes. That call may therefore run
-    /// [`Store::fetch`] of any queue, even if its consumers have left. Meanwhile, the queue's pulls deliver nothing and
-    /// its `last_wait` is [`Wait::Commit`], as during a read.
-    ///
-    /// Under your own limit, every read must complete, if only by a timeout, or it keeps its slot. The default limit
-    /// lets all waiting queues read once none has moved for 100 ticks. Retries of failed reads neither wait nor count,
-    /// so no limit replaces a connection pool. Stores that can hang independently belong in separate groups.
-    ///
-    /// It runs no callbacks; see [`Group`] for the threading rules.
-    ///
-    /// # Errors
-    /// It does not fail.
+    /// Replaces the default limit on the reads that the group has in progress at once. See
+    /// [`owning::Group::set_max_reads`](crate::owning::Group::set_max_reads).
     pub fn set_max_reads(&mut self, max_reads: u64) -> Result<()> {
         self.call(super::Evictions::Forbidden, |group| {
             group.read_limit.default_limit = None;

@@ -122,7 +122,7 @@ impl Timer {
         self.deadlines[deadline as usize].take_due(self.now)
     }
 
-    /// A queue is removed.
+    /// Cancels all deadlines of a queue that is being removed.
     pub fn forget(&mut self, slot: Slot) {
         Deadline::ALL.into_iter().for_each(|deadline| self.cancel(deadline, slot));
     }

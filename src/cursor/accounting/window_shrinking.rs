@@ -1,5 +1,5 @@
-//! Shrinks prefetch windows to make room for a large reservation, as `policy/window_shrinking.rs` explains. **Needed only
-//! by brokers whose producers `reserve` more than 5 % of a parent's limit at once.**
+//! Shrinks prefetch windows to make room for a large reservation, as `policy/window_shrinking.rs` explains. **Needed
+//! only by brokers whose producers `reserve` more than 5 % of a parent's limit at once.**
 //!
 //! Shrinking a prefetch window leaves the queue with debt, and its consumers with unused credit. If the consumers
 //! stall, that debt or further borrowing would fill the FIFO half, and block other queues' batching consumers long
@@ -36,8 +36,8 @@ fn may_affect_window(account: &Account) -> bool {
     account.window == Window::Stalled || account.ancestors().any(|parent| parent.first_request_bytes() > 0)
 }
 
-/// If a large reservation is stuck at a parent, releases most of an acknowledged message as free bytes instead of
-/// repaying debt. Returns the bytes released.
+/// If a large reservation has outlasted its grace period at a parent, releases most of an acknowledged message as free
+/// bytes instead of repaying debt. Returns the bytes released.
 #[inline(never)]
 fn free_for_large_request(account: &mut Account, message_bytes: u64) -> u64 {
     if account.window == Window::Stalled {

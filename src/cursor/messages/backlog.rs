@@ -63,8 +63,8 @@ pub(crate) struct Position {
 }
 
 pub(crate) struct Backlog {
-    /// The first range, then `vacant` unused places, and then the later ranges, in ascending order and without overlaps.
-    /// The list never ends with an unused place.
+    /// The first range, then `vacant` unused places, and then the later ranges, in ascending order and without
+    /// overlaps. The list never ends with an unused place.
     ranges: Vec<Range, Heap>,
     /// The number of later ranges that have moved to the front. Their places are removed once they are the majority.
     vacant: usize,
@@ -74,7 +74,8 @@ pub(crate) struct Backlog {
     not_cached: u64,
     /// Whether the ranges were last changed by a read that fetched everything that was committed when it began.
     has_read_all_committed: bool,
-    /// Whether the backlog exists only because a parent had no memory to cache new messages (`read_causes/diagnosis.rs`).
+    /// Whether the backlog exists only because a parent had no memory to cache new messages
+    /// (`read_causes/diagnosis.rs`).
     pub lacked_memory_to_cache: bool,
     /// A wrapping count of changes for `Cursor::paging_revision`. Every change of the ranges must use `ranges_mut`.
     revision: u32,
@@ -137,8 +138,8 @@ impl Backlog {
         self.ranges.first().map_or(0, |first| first.max_messages + self.max_messages_after(1, END))
     }
 
-    /// Like `max_messages`, for the ranges that follow the first `skipped` and begin at or before `last`. `skipped` must
-    /// be at least 1.
+    /// Like `max_messages`, for the ranges that follow the first `skipped` and begin at or before `last`. `skipped`
+    /// must be at least 1.
     pub fn max_messages_after(&self, skipped: usize, last: u64) -> u64 {
         let ranges = self.later_ranges().get(skipped - 1..).unwrap_or_default();
         let ranges = &ranges[..ranges.partition_point(|range| range.first <= last)];

@@ -124,7 +124,7 @@ impl Cache {
         self.entries.first_from(sequence, Evicted)
     }
 
-    /// Marks a requeued message whose row may be gone (`entries/doubtful.rs`). Returns whether that is news.
+    /// Marks a requeued message whose row may be gone (`entries/doubtful.rs`). Returns whether it had no mark yet.
     pub fn mark_doubtful(&mut self, sequence: u64) -> bool {
         self.entries.get_mut().is_some_and(|entries| entries.mark_doubtful(sequence))
     }

@@ -1,4 +1,4 @@
-//! The messages whose write to the store is still in progress. The public API calls such a write *open*.
+//! The messages whose write to the store is still in progress.
 //!
 //! An uncommitted write can still fail, and a read would not find its row. So no uncommitted message is evicted, and
 //! deliveries and reads stop before the oldest one. Each is also in the cache or the backlog, unless it was removed.

@@ -30,8 +30,8 @@ const CHUNK: usize = 256;
 /// than this many spans, which use 64 KiB.
 const KEPT: usize = 4096;
 
-/// A removed message gets a span of its own while the queue has fewer spans than this. Its row is already deleted, so no
-/// filter needs that span, but it tells `missing_messages/ledger.rs` that the gap is not a skipped message.
+/// A removed message gets a span of its own while the queue has fewer spans than this. Its row is already deleted, so
+/// no filter needs that span, but it tells `missing_messages/ledger.rs` that the gap is not a skipped message.
 const KEPT_FOR_REMOVALS: usize = 64;
 
 /// A run of aborted or purged messages: the sequence numbers above `after`, up to and including `last`.

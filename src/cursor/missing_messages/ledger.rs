@@ -332,7 +332,8 @@ impl Ledger {
     }
 }
 
-/// Returns the runs of sequence numbers that a store read has `passed` but not `loaded`, and that are not all withdrawn.
+/// Returns the runs of sequence numbers that a store read has `passed` but not `loaded`, and that are not all
+/// withdrawn.
 pub(crate) fn gaps(
     passed: &Range<u64>,
     loaded: &[Message],

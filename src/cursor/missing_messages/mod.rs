@@ -5,7 +5,8 @@
 //!
 //! If the page begins with the gap, the queue *holds* it for about 100 ticks, because a correct broker may be about to
 //! report that it has deleted those rows. A held page counts as a read in progress, but takes no read slot. Dropping it
-//! at once would not do: while old messages expire continuously, every page begins with rows that have just been deleted.
+//! at once would not do: while old messages expire continuously, every page begins with rows that have just been
+//! deleted.
 //!
 //! If the page is still incomplete after that, the queue drops it and reads the gap again. Only the second incomplete
 //! page in a row fails its read, with [`Error::Missing`], and the queue has then *stopped*. That read is retried like
@@ -42,8 +43,8 @@ struct Missing {
 }
 
 impl<S: Store> Cursor<S> {
-    /// Checks a page that covers `passed`, and of which the queue would cache `loaded`. If it is incomplete, returns the
-    /// sequence number before which the queue may use it, or fails if it has no row before that.
+    /// Checks a page that covers `passed`, and of which the queue would cache `loaded`. If it is incomplete, returns
+    /// the sequence number before which the queue may use it, or fails if it has no row before that.
     pub(super) fn find_gap(
         &mut self,
         kind: ReadKind,

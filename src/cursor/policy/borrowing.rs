@@ -2,8 +2,8 @@
 //!
 //! If the first queues could take the whole pool, the others would starve, and if all had to wait in line, one stalled
 //! consumer would block them. So half of the pool is borrowed in turns, and a queue may borrow out of turn only while
-//! it leaves enough for the others. `cursor/accounting/borrowing.rs` applies these rules, and has an example and the argument for
-//! progress.
+//! it leaves enough for the others. `cursor/accounting/borrowing.rs` applies these rules, and has an example and the
+//! argument for progress.
 
 use super::reading::Need;
 use super::thresholds::{

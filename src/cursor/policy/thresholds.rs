@@ -1,7 +1,7 @@
 //! The constants of the cursor's paging policy, each with its rationale.
 //!
-//! Each constant has a test in `policy/tests` that names it and fails when it changes. `make test-trace` also fails if a
-//! change affects one of its simulated brokers (see `CONTRIBUTING.md`).
+//! Each constant has a test in `policy/tests` that names it and fails when it changes. `make test-trace` also fails if
+//! a change affects one of its simulated brokers (see `CONTRIBUTING.md`).
 //!
 //! A `_PERCENT` is a percentage of a limit unless it says otherwise. A `_DIVISOR` of 8 means an eighth.
 

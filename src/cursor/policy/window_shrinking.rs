@@ -11,9 +11,9 @@
 //! behind it. Otherwise one message that never fits would permanently slow down consumers that acknowledge in batches,
 //! and producers of small messages.
 //!
-//! By default, prefetch windows shrink only once the tracker's grace period has ended (`usage/paging/window_shrinking.rs`).
-//! Otherwise a producer that merely outruns its disk would force all queues to keep borrowing. Evictions still repay
-//! the reserve pool first, because their callers rely on that order.
+//! By default, prefetch windows shrink only once the tracker's grace period has ended
+//! (`usage/paging/window_shrinking.rs`). Otherwise a producer that merely outruns its disk would force all queues to
+//! keep borrowing. Evictions still repay the reserve pool first, because their callers rely on that order.
 //!
 //! Each of these simpler conditions for shrinking prefetch windows can starve the large request:
 //!

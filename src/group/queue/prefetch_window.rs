@@ -2,7 +2,8 @@
 //!
 //! The window is the least that a quota allows a queue to cache, so it must not outlast the consumers' interest. It is
 //! reset until the next pull when the consumers leave and are not expected to poll again, when a body is released while
-//! no pull waits, when the queue becomes idle with an unused read-ahead, and when its credit expires (`reclaim/mod.rs`).
+//! no pull waits, when the queue becomes idle with an unused read-ahead, and when its credit expires
+//! (`reclaim/mod.rs`).
 
 use super::Queue;
 use crate::cursor::Store;
@@ -24,8 +25,8 @@ impl<S: Store> Queue<S> {
         self.window.is_collecting_batch = self.reclaim.may_lack_bodies() && !self.has_consumed_since_read();
     }
 
-    /// Records that a read has started. Sizing a page must not count as one, because a read that waits at the read limit
-    /// is sized again on its turn.
+    /// Records that a read has started. Sizing a page must not count as one, because a read that waits at the read
+    /// limit is sized again on its turn.
     pub fn note_read_start(&mut self) {
         self.window.consumed_at_read = self.cursor.consumed_messages() as u32;
     }
@@ -45,9 +46,9 @@ impl<S: Store> Queue<S> {
     /// Releasing a body resets the window until the next pull, so that a hung consumer's queue does not fill the freed
     /// memory with cached messages.
     ///
-    /// Consumers that collect a batch earn no weight until they acknowledge it, and their broker may pull one message at
-    /// a time. Their released messages therefore count at full size, so that each page is as large as the batch so far.
-    /// Other consumers do not get this, because a page of their whole prefetch would often be evicted on arrival.
+    /// Consumers that collect a batch earn no weight until they acknowledge it, and their broker may pull one message
+    /// at a time. Their released messages therefore count at full size, so that each page is as large as the batch so
+    /// far. Other consumers do not get this, because a page of their whole prefetch would often be evicted on arrival.
     #[inline(always)]
     pub fn note_window(&mut self, unused_credit: usize) {
         let message_bytes = self.cursor.expected_message_bytes();

@@ -14,10 +14,11 @@
 //!   groups do not coincide. After a reservation at a parent, it stays suspended for as long as read-ahead pauses.
 //!
 //! # Invariants
-//! 1. A queue with a recent requeue or a suspension is in the sweep's list, so that both expire. Debug builds check this
-//!    in `call.rs`.
-//! 2. Each tracker's `requeuing` counts exactly the queues below it that have a recent requeue, in all groups. The count
-//!    guards no data, so relaxed ordering is enough: a stale value only gives a queue the allowance of a moment ago.
+//! 1. A queue with a recent requeue or a suspension is in the sweep's list, so that both expire. Debug builds check
+//!    this in `call.rs`.
+//! 2. Each tracker's `requeuing` counts exactly the queues below it that have a recent requeue, in all groups. The
+//!    count guards no data, so relaxed ordering is enough: a stale value only gives a queue the allowance of a moment
+//!    ago.
 
 use super::MAX_RELEASES_PER_CALL;
 use crate::cursor::Store;
@@ -37,12 +38,12 @@ const RECENT_SWEEPS: u8 = 10;
 /// it takes two to give a producer the time between two sweeps for its retry.
 const SUSPENDED_SWEEPS: u8 = 2;
 
-/// The queues that requeue share a limit divided by this number. More would displace pages, and can cost more reads than
-/// it saves. When further queues join, the earlier ones can exceed their new allowances until their release.
+/// The queues that requeue share a limit divided by this number. More would displace pages, and can cost more reads
+/// than it saves. When further queues join, the earlier ones can exceed their new allowances until their release.
 const ALLOWANCE_DIVISOR: u64 = 10;
 
-/// One queue gets at most a parent's limit divided by this number. Otherwise, one rare rejection in a queue with a large
-/// prefetch window could take the room below 70 % in which all other queues cache their bursts.
+/// One queue gets at most a parent's limit divided by this number. Otherwise, one rare rejection in a queue with a
+/// large prefetch window could take the room below 70 % in which all other queues cache their bursts.
 const ONE_QUEUE_DIVISOR: u64 = 100;
 
 /// Returns one queue's allowance at a parent that has a limit.
@@ -123,7 +124,8 @@ impl<S: Store> Queue<S> {
     }
 
     /// Whether a queue with a recent requeue can afford to keep a body. A shortage at its own limit is not the fault of
-    /// other queues, and from the eviction threshold, that body would displace a message that is certain to need a read.
+    /// other queues, and from the eviction threshold, that body would displace a message that is certain to need a
+    /// read.
     #[inline(never)]
     pub(super) fn can_postpone_release(&self, reclaim_percent: u32, now: u64) -> bool {
         self.cursor.in_flight_bytes() <= self.allowance()
@@ -134,8 +136,8 @@ impl<S: Store> Queue<S> {
             && !self.is_own_limit_awaited()
     }
 
-    /// The smallest allowance at any limit. The queue's own limit counts only up to its high-water mark, because a queue
-    /// whose postponed bodies reached that mark would advance only once per sweep.
+    /// The smallest allowance at any limit. The queue's own limit counts only up to its high-water mark, because a
+    /// queue whose postponed bodies reached that mark would advance only once per sweep.
     fn allowance(&self) -> u64 {
         let parents = self.cursor.usage().path().skip(1).filter(|parent| parent.limit() > 0);
         let at_parents = parents.map(|parent| allowance_at(parent, self.cursor.full_page_bytes()));

@@ -105,9 +105,9 @@ impl Reclaim {
         self.holders.push(0, slot);
     }
 
-    /// Unlists a queue that is about to keep its first body, so that it rejoins at the back. A sweep stops releasing when
-    /// the shortage ends, so it should begin with the queues that have kept bodies the longest, whose consumers are the
-    /// most likely to have hung. No queue moves during a sweep, which would otherwise miss it.
+    /// Unlists a queue that is about to keep its first body, so that it rejoins at the back. A sweep stops releasing
+    /// when the shortage ends, so it should begin with the queues that have kept bodies the longest, whose consumers
+    /// are the most likely to have hung. No queue moves during a sweep, which would otherwise miss it.
     #[cold]
     #[inline(never)]
     fn give_up_place<S: Store>(&mut self, queue: &mut Queue<S>) {
@@ -132,18 +132,8 @@ impl Reclaim {
 
 /// Reclaiming memory from slow and hung consumers.
 impl<S: Store> Group<S> {
-    /// Sets the usage from which the group reclaims the memory of slow and hung consumers. The default is 50 %, the
-    /// highest value that the guarantee of progress covers; 0 means at any usage. You can change it at any time.
-    ///
-    /// The group may release all of a queue's bodies that you have reported with [`sent`](Group::sent) whenever the
-    /// queue's tracker, or any above it, is at `percent` of its limit or more, or the queue waits for memory. It also
-    /// releases them for a waiting reservation that evictions have not satisfied. In a queue that has recently
-    /// requeued, it may postpone a release to a later call, even if the shortage ends in the meantime.
-    ///
-    /// It runs no callbacks; see [`Group`] for the threading rules.
-    ///
-    /// # Errors
-    /// [`Error::Invalid`] if `percent` is above 100. The group is then unchanged.
+    /// Sets the usage from which the group reclaims the memory of slow and hung consumers. See
+    /// [`owning::Group::set_reclaim_percent`](crate::owning::Group::set_reclaim_percent).
     pub fn set_reclaim_percent(&mut self, percent: u32) -> Result<()> {
         self.set_signed_reclaim_percent(percent.into())
     }
@@ -159,24 +149,19 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Reports that the socket write of a message in flight has completed, and hands its body to the group.
-    ///
-    /// The group may [release](Group::release_body) the body [when memory is short](Group::set_reclaim_percent), in
-    /// this call or in any later one that may discard the queue's bodies. The message stays in flight, and must stay in
-    /// the store until it is acknowledged, because a redelivery may have to read it again. A second call is harmless.
+    /// Reports that the socket write of a message in flight has completed, and hands its body to the group. See
+    /// [`owning::Group::sent`](crate::owning::Group::sent).
     ///
     /// Do not use the body afterwards, and free it only if [`ack`](Group::ack) returns it. That call returns a `user`
-    /// of 0 for a released body, so give no body that value. Removing the message or its queue, or dropping the group,
-    /// passes the body to [`Store::discard`]. After a requeue, the next delivery starts out as unsent.
+    /// of 0 for a released body, so give no body that value. The group may pass the body to [`Store::discard`] in this
+    /// call, or in any later one that may discard the queue's bodies.
     ///
     /// If the message has been redelivered in the meantime, this hands over the body of the new delivery. So give each
     /// socket write its own reference to the body, as well as each row that you fetch.
     ///
-    /// It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the threading rules.
-    ///
     /// # Errors
     /// [`Error::NotFound`] if the message is not in flight or the queue is not in this group, which is normal when a
-    /// socket write completes late. The group is then unchanged.
+    /// socket write completes late.
     #[inline]
     pub fn sent(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
         self.call(Evictions::Forbidden, |group| {
@@ -206,18 +191,16 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Frees the body of a message in flight, so that a slow or hung consumer holds almost no memory.
+    /// Passes the body of a message in flight to [`Store::discard`] at once. See
+    /// [`owning::Group::release_body`](crate::owning::Group::release_body).
     ///
-    /// The body goes to [`Store::discard`] during the call, as [the owning group](crate::owning::Group::release_body)
-    /// describes. A late call can release the body of a redelivery, and a reread discards second copies of other
-    /// messages. So give each socket write and each fetched row its own reference, and free a body by its `user`, not by
-    /// its sequence number.
-    ///
-    /// It may run [`Store::discard`] of this queue and tracker callbacks; see [`Group`] for the threading rules.
+    /// A late call can release the body of a redelivery, and a reread discards second copies of other messages. So give
+    /// each socket write and each fetched row its own reference, and free a body by its `user`, not by its sequence
+    /// number.
     ///
     /// # Errors
-    /// [`Error::NotFound`] if the message is not in flight, which is normal when a socket write completes late. Unlike
-    /// most methods, this one also returns `NotFound` if the queue is not in this group.
+    /// [`Error::NotFound`] if the message is not in flight or the queue is not in this group, which is normal when a
+    /// socket write completes late.
     #[inline]
     pub fn release_body(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
         self.call(Evictions::Forbidden, |group| {

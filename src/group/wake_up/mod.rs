@@ -19,11 +19,11 @@ use super::eviction::order::Rank;
 use super::lists::{Lists, Slot};
 use super::policy::{EVICTION_PERCENT, exceeds_quota};
 use super::quotas;
-use crate::cursor::{Callback, WakeUp};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, Mutex};
 use crate::usage::{Cause, Usage};
+use crate::wake_up::{Callback, WakeUp};
 use std::mem::{replace, take};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -32,7 +32,7 @@ pub enum Event {
     Shortage,
     /// A request has begun to wait at this queue's own tracker, or a reservation was refused there.
     Request(Slot),
-    /// A pull may return something.
+    /// A pull from this queue may deliver messages.
     Ready(Slot),
 }
 
@@ -222,12 +222,12 @@ impl Inbox {
         sync::lock(&self.events).ready.contains(slot)
     }
 
-    /// The consumers of a queue have left.
+    /// Removes a queue's ready event, because its consumers have left.
     pub fn remove_ready(&self, slot: Slot) {
         sync::lock(&self.events).ready.remove(slot);
     }
 
-    /// A queue is removed.
+    /// Removes all events of a queue that is being removed.
     pub fn remove_all(&self, slot: Slot) {
         let mut events = sync::lock(&self.events);
         events.requests.remove(slot);

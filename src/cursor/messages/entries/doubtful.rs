@@ -1,8 +1,8 @@
 //! Marks the requeued messages that are *doubtful*: the broker has tried to acknowledge them since, and may have
 //! deleted their rows.
 //!
-//! That happens when a consumer disconnects while the broker is moving one of its messages to another queue. The message
-//! is still redelivered if its body or its row exists, but the queue must not stop if a reread finds no row.
+//! That happens when a consumer disconnects while the broker is moving one of its messages to another queue. The
+//! message is still redelivered if its body or its row exists, but the queue must not stop if a reread finds no row.
 //!
 //! # Invariant
 //! The mark stays until the entry is removed. A redelivery from the cache does not prove that the row exists.

@@ -25,20 +25,20 @@ use allocator_api2::vec::Vec;
 use chunk_index::{ChunkIndex, KEPT, STATES, UNPINNED, below};
 use std::ops::Range;
 
-/// The most items of a chunk: one for each bit of a `u64`.
+/// The maximum number of items in a chunk, which is one for each bit of a `u64`.
 const CHUNK: usize = 64;
-/// See `bytes_if_few`.
+/// The number of items up to which `bytes_if_few` adds up their sizes.
 const FEW_CHUNKS: usize = 2;
 /// The capacity that the list of chunks may always keep, so that ordinary prefetch windows do not reallocate it.
 const SPARE_CHUNKS: usize = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum State {
-    /// Its body is in memory, waiting for a consumer.
+    /// The message's body is in memory, waiting for a consumer.
     Cached,
-    /// A consumer has it, and has not acknowledged it.
+    /// A consumer has the message, and has not acknowledged it.
     InFlight,
-    /// Its body is only in the store.
+    /// The message's body is only in the store.
     Evicted,
 }
 use State::*;
@@ -61,10 +61,11 @@ pub(crate) struct Entries {
 }
 
 struct Chunk {
-    /// The sequence of the first item; [`END`] if the last chunk is empty. It never falls from one chunk to the next.
+    /// The sequence number of the first item, or [`END`] in an empty last chunk. It never decreases from one chunk to
+    /// the next.
     first: u64,
     items: Vec<Message, Heap>,
-    /// For each state, a bit for each item. An item in none was removed.
+    /// For each state, a bit for each item. An item that is in no state has been removed.
     bits: [u64; STATES],
     /// A bit for each cached item that evictions skip (`pins.rs`), and for each item in flight without a body
     /// (`released.rs`).
@@ -123,8 +124,8 @@ impl Entries {
         Some(&chunk.items[chunk.bits[Cached as usize].trailing_zeros() as usize])
     }
 
-    /// The bytes of the items in a state, for a check of invariants. `None`: there are too many to add them up in each
-    /// call.
+    /// Returns the total size of the items in a state, for a check of invariants, or `None` if there are too many to
+    /// add up in every call.
     pub fn bytes_if_few(&self, state: State) -> Option<u64> {
         if self.chunks.len() > FEW_CHUNKS {
             return None;
@@ -140,7 +141,8 @@ impl Entries {
         Some(bytes)
     }
 
-    /// Whether there is an item with this sequence in this state. It is `&mut` because it notes where it has searched.
+    /// Whether there is an item with this sequence in this state. It takes `&mut self` to remember the chunk for the
+    /// next search.
     pub fn contains(&mut self, sequence: u64, state: State) -> bool {
         self.find(sequence, state).is_some()
     }
@@ -178,7 +180,8 @@ impl Entries {
         last(at, before).or_else(|| last(self.index.last_before(at, state as usize)?, !0))
     }
 
-    /// The chunk where a sequence belongs, and a bit for each of its items before that. There must be a chunk.
+    /// Returns the chunk in which a sequence number belongs, and a bit for each of its earlier items. The list must
+    /// have at least one chunk.
     fn split(&self, sequence: u64) -> (usize, u64) {
         // Evictions and rereads mostly search next to the item that they have just changed.
         let has_begun =
@@ -191,8 +194,8 @@ impl Entries {
         (at, below(self.chunks[at].items.partition_point(|item| item.sequence < sequence)))
     }
 
-    /// Makes sure that the next `push` needs no memory. `gap` is the last sequence that `insert_page` may still have to
-    /// insert, or 0.
+    /// Allocates in advance, so that the next `push` cannot fail. `gap` is the last sequence that `insert_page` may
+    /// still have to insert, or 0.
     #[inline]
     pub fn reserve(&mut self, gap: u64) -> Result<()> {
         match self.chunks.last_mut() {
@@ -211,7 +214,7 @@ impl Entries {
         if self.chunks.capacity() <= 8 * self.chunks.len() + SPARE_CHUNKS {
             return;
         }
-        // Without memory, the list stays as it is.
+        // If the allocation fails, the list keeps its capacity.
         let mut smaller = Vec::new_in(self.chunks.allocator().clone());
         if reserve(&mut smaller, self.chunks.len() + 1).is_ok() {
             smaller.append(&mut self.chunks);
@@ -232,7 +235,7 @@ impl Entries {
         Ok(())
     }
 
-    /// Adds an item after all others, when there is memory for it.
+    /// Appends an item. `reserve` must have made room for it.
     #[inline(always)]
     pub fn push(&mut self, item: Message) {
         if let Some(last) = self.chunks.last_mut() {
@@ -269,7 +272,7 @@ impl Entries {
         Ok(())
     }
 
-    /// Gives the first cached item to a consumer, if its sequence is below `end`.
+    /// Marks the first cached item as in flight and returns it, if its sequence number is below `end`.
     #[inline(always)]
     pub fn take(&mut self, end: u64) -> Option<Message> {
         let at = self.next;
@@ -331,7 +334,7 @@ impl Entries {
     }
 
     /// Removes the item with this sequence if it is in this state.
-    // Always inlined: an acknowledgement needs only the size of a message, not a copy.
+    // Inlining saves an acknowledgement from copying the message when it needs only the size.
     #[inline(always)]
     pub fn remove(&mut self, sequence: u64, state: State) -> Option<Message> {
         let (at, place) = self.find(sequence, state)?;
@@ -377,7 +380,7 @@ impl Entries {
         *self = Entries::new(self.chunks.allocator());
     }
 
-    /// The chunk of an item in this state, and its place there.
+    /// Finds an item that is in this state, and returns its chunk and its place there.
     #[inline(always)]
     fn find(&mut self, sequence: u64, state: State) -> Option<(usize, usize)> {
         let begins_before = |chunk: &Chunk| chunk.first <= sequence;
@@ -386,7 +389,7 @@ impl Entries {
             self.recent = self.chunks.partition_point(begins_before).checked_sub(1)?;
         }
         let chunk = &self.chunks[self.recent];
-        // Most sequences have no gaps.
+        // Sequence numbers are usually consecutive, so try the place that this implies first.
         let mut place = (sequence - chunk.first) as usize;
         if chunk.items.get(place).is_none_or(|item| item.sequence != sequence) {
             place = chunk.items.binary_search_by_key(&sequence, |item| item.sequence).ok()?;
@@ -400,7 +403,7 @@ impl Entries {
         self.next = next.unwrap_or(self.chunks.len());
     }
 
-    /// These chunks have moved, changed or gone.
+    /// Updates the index after these chunks have been moved, changed or removed.
     fn reindex(&mut self, chunks: Range<usize>) {
         for at in chunks {
             let bits = self.chunks.get(at).map_or([0; STATES], |chunk| chunk.bits);
@@ -440,11 +443,11 @@ impl Entries {
     /// a chunk allocated for each.
     fn merge(&mut self, at: usize) {
         let [one, two] = [&self.chunks[at], &self.chunks[at + 1]];
-        // Nothing after a gap is in flight, so there is none before `two`.
+        // No item after a gap is in flight, so there is no gap before the chunk `two`.
         if two.bits[Cached as usize] | two.bits[Evicted as usize] != 0 || one.len() + two.len() > CHUNK / 2 {
             return;
         }
-        // Without memory, they stay as they are.
+        // If the allocation fails, the chunks stay separate.
         let Ok(mut merged) = Chunk::new(CHUNK / 2, self.chunks.allocator()) else { return };
         for chunk in [one, two] {
             for (place, item) in chunk.items.iter().enumerate() {
@@ -457,7 +460,7 @@ impl Entries {
                 }
             }
         }
-        // The second one, so that it can be merged with the next.
+        // Keep the items in the second chunk, so that it can be merged with the next one.
         self.chunks[at + 1] = merged;
         self.chunks[at].bits = [0; STATES];
         self.chunks[at].sent = 0;

@@ -53,9 +53,9 @@ fn reserved_messages_are_cached_up_to_a_higher_usage_if_consumers_keep_up() {
 /// This test fails if `KEEPING_UP_DIVISOR` changes.
 #[test]
 fn a_commit_at_a_full_parent_does_not_evict_a_cache_within_half_a_fair_share() {
-    let stays =
+    let is_cached =
         |cached_bytes| parent_keeps_committed(PARENT, 100_000, &Demand { cached_bytes, ..with_in_flight(0) });
-    assert_eq!([500, 501].map(stays), [true, false]);
+    assert_eq!([500, 501].map(is_cached), [true, false]);
 }
 
 /// This test fails if `MAX_BACKLOG_RANGES` changes.
@@ -74,10 +74,10 @@ fn a_queue_with_a_large_backlog_behind_a_transaction_does_not_count_as_caught_up
 /// This test fails if `MESSAGES_PER_UNCOMMITTED_WRITE` changes.
 #[test]
 fn uncommitted_writes_exceed_the_thresholds_only_while_consumers_wait_for_commits() {
-    let stays = |undelivered| {
+    let is_cached = |undelivered| {
         may_exceed_thresholds(&Options::default(), &queue(), Write::Uncommitted, undelivered, 10)
     };
-    assert_eq!([20, 21].map(stays), [true, false]);
+    assert_eq!([20, 21].map(is_cached), [true, false]);
 }
 
 #[test]
