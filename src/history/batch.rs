@@ -3,7 +3,7 @@
 
 use super::log::RecordData;
 use super::{Entry, History, Key, Lookup, Presence, Record};
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// How many keys ahead a batch prefetches buckets. This is about the number of cache misses that a core can have
 /// outstanding.
@@ -14,7 +14,8 @@ impl History {
     /// `done` receives each result. If `values` is empty, all values are 0.
     ///
     /// # Errors
-    /// As for `insert`. The messages before the failed one have been inserted.
+    /// - [`Error::Invalid`] if `values` is neither empty nor as long as `keys`, in which case nothing is inserted.
+    /// - Those of `insert`. The messages before the failed one have been inserted.
     pub fn insert_batch(
         &mut self,
         keys: &[Key],
@@ -22,6 +23,13 @@ impl History {
         now: i64,
         mut done: impl FnMut(Lookup),
     ) -> Result<()> {
+        if !values.is_empty() && values.len() != keys.len() {
+            return Err(Error::Invalid {
+                argument: "the number of values",
+                value: values.len() as i128,
+                expected: "0 or the number of keys",
+            });
+        }
         let mut values = values.iter().copied();
         self.for_each_prefetched(
             keys,
@@ -58,7 +66,7 @@ impl History {
     /// ```
     ///
     /// # Errors
-    /// [`Error::NoMemory`](crate::Error::NoMemory). Some records may have been restored; the call can be repeated.
+    /// [`Error::NoMemory`]. Some records may have been restored; the call can be repeated.
     pub fn restore(&mut self, records: &[Record], old_now: i64, now: i64) -> Result<()> {
         self.restore_from(
             records,

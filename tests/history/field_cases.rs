@@ -243,3 +243,24 @@ fn bytes_are_counted_with_the_default_heap() {
     (0..1000).for_each(|number| _ = add(&mut history, number, 0));
     assert!(history.bytes() > 28_000, "{}", history.bytes());
 }
+
+#[test]
+fn a_batch_with_too_few_or_too_many_values_inserts_nothing() {
+    let keys = [key(1), key(2)];
+    for values in [&[10][..], &[10, 20, 30]] {
+        let mut history = history(W, Options::default());
+        let mut results = 0;
+        let result = history.insert_batch(&keys, values, 0, |_| results += 1);
+        assert!(matches!(result, Err(Error::Invalid { .. })), "{values:?} gave {result:?}");
+        assert_eq!(results, 0);
+        assert_eq!(keys.map(|key| history.find(&key, 0).before), [Absent; 2]);
+    }
+}
+
+#[test]
+fn a_batch_without_values_is_not_refused() {
+    let mut history = history(W, Options::default());
+    let keys = [key(1), key(2)];
+    assert_eq!(history.insert_batch(&keys, &[], 0, drop), Ok(()));
+    assert_eq!(keys.map(|key| history.find(&key, 0).before), [Live; 2]);
+}
