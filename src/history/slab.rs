@@ -106,8 +106,10 @@ impl<T: Element, const N: usize> Slab<T, N> {
         if self.first_free == END {
             let number = self.segments.len() as u32;
             if (number + 1) * N as u32 > limit {
-                // To the broker, this error describes the limit on the chunks of a log.
-                return Err(Error::Full { limit: "the maximum number of ID blocks", value: limit.into() });
+                return Err(Error::Full {
+                    limit: "the capacity of a deduplication table",
+                    value: limit.into(),
+                });
             }
             reserve(&mut self.segments, 1)?;
             self.segments.push(Segment::Empty { next_free: END });
