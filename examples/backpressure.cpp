@@ -59,7 +59,6 @@ void on_disconnect(Connection& connection) {
 }
 // [async]
 
-// [watermarks]
 enum class Admission : std::uint8_t { accepted, held_back, rejected };
 bool is_paused = false; // applies to all producers, including those that connect later
 
@@ -86,7 +85,6 @@ Admission count_message(const std::shared_ptr<Connection>& connection, std::size
     }
     return Admission::accepted;
 }
-// [watermarks]
 
 // Runs an event, and then the tasks that it has posted.
 void run(const EventLoop::Task& event) {

@@ -10,16 +10,13 @@
 
 namespace integration {
 
-// [message]
 using Body = std::shared_ptr<const std::string>; // the cache, the store's writer and the sockets share one copy
 using Page = queuecore::owning::Page<Body>;
 
 constexpr std::uint64_t heap_overhead = 56; // an estimate for the reference count and malloc's headers
 constexpr std::uint64_t overhead = sizeof(Body) + sizeof(std::string) + heap_overhead + QC_MESSAGE_OVERHEAD_BYTES;
 inline std::uint64_t size_of(const Body& body) { return body->size() + overhead; }
-// [message]
 
-// [interfaces]
 using Connection = std::uint64_t; // your number for a connection, which you never reuse
 using PublishId = std::uint64_t;  // identifies a publish within its connection
 using Sequence = std::uint64_t;
@@ -47,7 +44,6 @@ struct Sockets { // ignores calls for a closed connection
     virtual void pause_publishes(Connection, bool is_paused) = 0;
     virtual void close(Connection) = 0; // discards its queued writes and buffered publishes
 };
-// [interfaces]
 
 } // namespace integration
 
