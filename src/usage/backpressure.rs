@@ -19,6 +19,41 @@ use std::time::Duration;
 /// An admission rule, given as the constructor of its goal: `Goal::Reserve` or `Goal::Admit`.
 pub(crate) type Rule = fn(i64) -> Goal;
 
+/// Tells whether [`admit_async`](Shared::admit_async), [`reserve_async`](Shared::reserve_async) or
+/// [`notify_below`](Shared::notify_below) has completed immediately, or will run its callback.
+///
+/// A caller that relies on the callback alone would leave its producer paused, and leak any bytes that were counted.
+/// The compiler therefore warns if you ignore this value, even after `?` or `unwrap`:
+///
+/// ```compile_fail
+/// #![deny(unused_must_use)]
+/// # use queuecore::{Heap, usage::{Options, Usage}};
+/// # let tracker = Usage::new(Options::default(), &Heap::default())?;
+/// tracker.admit_async(1000, |_| { /* resume the producer */ })?;
+/// # queuecore::Result::Ok(())
+/// ```
+#[must_use = "the callback never runs if this is `Done`, so continue here and take over any counted bytes"]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Submitted {
+    /// The request has succeeded immediately, and its callback never runs.
+    Done,
+    /// The request had to wait, and its callback receives the outcome, possibly before you see this value. The field is
+    /// the ticket for [`cancel`](Shared::cancel).
+    Waiting(u64),
+}
+
+impl Submitted {
+    /// Returns the ticket for [`cancel`](Shared::cancel), or `None` if the request has succeeded immediately.
+    #[must_use = "the callback never runs if this is `None`"]
+    #[inline]
+    pub fn ticket(self) -> Option<u64> {
+        match self {
+            Submitted::Done => None,
+            Submitted::Waiting(ticket) => Some(ticket),
+        }
+    }
+}
+
 impl Shared<Usage> {
     /// Like [`admit`](Self::admit), but fails instead of waiting, so a callback may call it too.
     ///
@@ -66,12 +101,33 @@ impl Shared<Usage> {
     /// FIFO order, except that a request at a full child does not hold up those of other children. You do not need to
     /// call `tick`.
     ///
-    /// Returns `None` if the bytes were counted immediately, in which case `callback` never runs. Otherwise, it returns
-    /// a ticket for [`cancel`](Self::cancel). Unless you cancel the request, `callback` then runs once: with `Ok` when
-    /// the bytes are counted, or with [`Error::Stopped`] on shutdown.
+    /// Returns [`Submitted::Done`] if the bytes were counted immediately, in which case `callback` never runs.
+    /// Otherwise, it returns [`Submitted::Waiting`] with a ticket for [`cancel`](Self::cancel). Unless you cancel the
+    /// request, `callback` then runs once: with `Ok` when the bytes are counted, or with [`Error::Stopped`] on
+    /// shutdown.
     ///
     /// Any thread may call this method. The callback can run [on any thread](Usage#threads-and-callbacks), even before
     /// this call returns, and should not block.
+    ///
+    /// ```
+    /// # use queuecore::{Heap, usage::{Options, Submitted, Usage}};
+    /// # let tracker = Usage::new(Options { limit: 100, ..Options::default() }, &Heap::default())?;
+    /// let (event_loop, events) = std::sync::mpsc::channel();
+    /// let post = move |result| _ = event_loop.send(result);
+    /// match tracker.admit_async(1000, post.clone())? {
+    ///     Submitted::Done => post(Ok(())), // the tracker does not run the callback
+    ///     Submitted::Waiting(ticket) => { /* keep the ticket, to cancel if the producer disconnects */ }
+    /// }
+    ///
+    /// // Later, in the event loop:
+    /// if let Ok(result) = events.try_recv() {
+    ///     let memory = result.and_then(|()| tracker.adopt(1000));
+    ///     // Enqueue the message with its memory, or reject it after an error. Resume the producer in both cases.
+    /// #   assert_eq!(tracker.bytes(), 1000);
+    /// }
+    /// # assert_eq!(tracker.bytes(), 0);
+    /// # queuecore::Result::Ok(())
+    /// ```
     ///
     /// # Errors
     /// After an error, no bytes are counted and `callback` never runs.
@@ -81,7 +137,7 @@ impl Shared<Usage> {
         &self,
         bytes: u64,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
-    ) -> Result<Option<u64>> {
+    ) -> Result<Submitted> {
         self.count_or_call_back(Goal::Admit, bytes, callback)
     }
 
@@ -120,7 +176,7 @@ impl Shared<Usage> {
         &self,
         bytes: u64,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
-    ) -> Result<Option<u64>> {
+    ) -> Result<Submitted> {
         self.count_or_call_back(Goal::Reserve, bytes, callback)
     }
 
@@ -144,9 +200,9 @@ impl Shared<Usage> {
         rule: Rule,
         bytes: u64,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
-    ) -> Result<Option<u64>> {
+    ) -> Result<Submitted> {
         match self.count_or_goal(rule, bytes)? {
-            None => Ok(None),
+            None => Ok(Submitted::Done),
             Some(goal) => self.call_back(goal, callback, drop),
         }
     }

@@ -56,7 +56,7 @@ fn new_messages_for_consumers_that_keep_up_are_not_read_back_at_a_full_broker() 
 fn a_cache_does_not_take_what_is_held_back_for_a_producer() {
     let broker = broker(GIB);
     let mut queue = Queue::new(&broker, 0, 50 * MIB);
-    let ticket = broker.reserve_async(150 * MIB, |_| ()).unwrap().unwrap();
+    let ticket = broker.reserve_async(150 * MIB, |_| ()).unwrap().ticket().unwrap();
     assert!(broker.try_reserve(KIB).is_err(), "this begins the hold");
     broker.decrease(100 * MIB).unwrap();
     queue.pull_all();

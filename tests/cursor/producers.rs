@@ -38,7 +38,7 @@ fn reads_beyond_the_shares_do_not_starve_a_producer() {
         broker.tick();
         let (sender, results) = std::sync::mpsc::channel();
         let notify = move |result| _ = sender.send(result);
-        broker.reserve_async(wanted * MIB, notify).unwrap().expect("a full broker");
+        broker.reserve_async(wanted * MIB, notify).unwrap().ticket().expect("a full broker");
         let result = (0..1_000).find_map(|_| {
             prefetch(&mut queues, 1_000);
             results.try_recv().ok()
@@ -51,7 +51,7 @@ fn reads_beyond_the_shares_do_not_starve_a_producer() {
 fn reads_take_nothing_from_a_waiting_producer() {
     let broker = broker(600 * MIB);
     let mut queues: Vec<_> = (0..1_000).map(|_| Queue::new(&broker, 999, 8 * KIB)).collect();
-    broker.reserve_async(816 * MIB, |_| ()).unwrap();
+    _ = broker.reserve_async(816 * MIB, |_| ()).unwrap();
     broker.try_reserve(200 * MIB).expect("so much may overtake it");
     assert!(broker.try_reserve(300 * MIB).is_err(), "this begins the hold");
     queues[..100].iter_mut().for_each(|queue| {
@@ -68,7 +68,7 @@ fn a_large_waiting_producer_does_not_stop_a_batch() {
     let broker = broker(GIB - 8 * MIB);
     let _others = empty_queues(&broker, 999, KIB);
     let mut queue = Queue::new(&broker, 5_000, 4 * KIB);
-    let ticket = broker.reserve_async(9 * MIB, |_| ()).unwrap().unwrap();
+    let ticket = broker.reserve_async(9 * MIB, |_| ()).unwrap().ticket().unwrap();
     for _ in 0..50 {
         (0..100).for_each(|_| assert_eq!(queue.pull(1), Ok(1)));
         queue.ack(100);

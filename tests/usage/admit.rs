@@ -3,14 +3,14 @@
 use super::common::{Random, rounds, sampled};
 use super::tracker;
 use queuecore::Shared;
-use queuecore::usage::Usage;
+use queuecore::usage::{Submitted, Usage};
 use std::sync::{Arc, Mutex};
 
 type Log = Arc<Mutex<Vec<usize>>>;
 
 fn send(usage: &Shared<Usage>, bytes: u64, number: usize, log: &Log) {
     let same_log = log.clone();
-    if usage.admit_async(bytes, move |_| same_log.lock().unwrap().push(number)).unwrap().is_none() {
+    if usage.admit_async(bytes, move |_| same_log.lock().unwrap().push(number)).unwrap() == Submitted::Done {
         log.lock().unwrap().push(number);
     }
 }
@@ -20,7 +20,7 @@ fn a_request_from_a_callback_passes_no_older_one() {
     let (usage, log) = (tracker(100, None), Log::default());
     usage.increase(100).unwrap();
     let (same_usage, same_log) = (usage.clone(), log.clone());
-    usage.admit_async(1, move |_| send(&same_usage, 1, 2, &same_log)).unwrap();
+    _ = usage.admit_async(1, move |_| send(&same_usage, 1, 2, &same_log)).unwrap();
     send(&usage, 1, 1, &log);
     usage.decrease(100).unwrap();
     assert_eq!(*log.lock().unwrap(), [1, 2]);

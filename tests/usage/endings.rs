@@ -2,7 +2,7 @@
 
 use super::allocator::{interrupt_after, interrupting_heap, was_interrupted};
 use super::{HEAD_START, join, tracker, tracker_in, wait_until};
-use queuecore::usage::Usage;
+use queuecore::usage::{Submitted, Usage};
 use queuecore::{Error, Result, Shared};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Barrier, Mutex};
@@ -111,7 +111,7 @@ impl Scene {
             WaitForSpace => return self.sleep(|queue| queue.wait_for_space(None)),
         };
         match answer {
-            Ok(Some(ticket)) => self.ticket.store(ticket, SeqCst),
+            Ok(Submitted::Waiting(ticket)) => self.ticket.store(ticket, SeqCst),
             _ => self.record(answer.map(drop)),
         }
     }
@@ -161,7 +161,7 @@ impl Scene {
             AskAndCancel => {
                 let owner = queue.clone();
                 match queue.reserve_async(1, move |result| owner.decrease(result.is_ok().into()).unwrap()) {
-                    Ok(Some(ticket)) => _ = queue.cancel(ticket),
+                    Ok(Submitted::Waiting(ticket)) => _ = queue.cancel(ticket),
                     answer => queue.decrease(answer.is_ok().into()).unwrap(),
                 }
             }

@@ -2,7 +2,7 @@
 
 use super::tracker;
 use queuecore::Shared;
-use queuecore::usage::Usage;
+use queuecore::usage::{Submitted, Usage};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::thread;
@@ -18,9 +18,9 @@ const HANG: Duration = Duration::from_secs(120);
 /// Adds 1 to a number when the bytes are reserved.
 fn request_into(usage: &Shared<Usage>, bytes: u64, served: &Arc<AtomicU64>) {
     let counter = served.clone();
-    let ticket =
+    let submitted =
         usage.reserve_async(bytes, move |result| _ = counter.fetch_add(result.is_ok().into(), SeqCst));
-    served.fetch_add(ticket.unwrap().is_none().into(), SeqCst);
+    served.fetch_add((submitted.unwrap() == Submitted::Done).into(), SeqCst);
 }
 
 /// Returns a function that tells whether the request has been served.
@@ -38,7 +38,7 @@ fn one_decrease_serves_many_requests_in_order() {
     let next = Arc::new(AtomicU64::new(0));
     for number in 0..100_000 {
         let next = next.clone();
-        usage
+        _ = usage
             .reserve_async(1, move |_| _ = next.compare_exchange(number, number + 1, SeqCst, SeqCst))
             .unwrap();
     }

@@ -281,7 +281,7 @@ fn a_small_request_passes_one_that_is_too_large() {
     let [large, small] = [5000, 10].map(|bytes| {
         let calls = Arc::new(AtomicU64::new(0));
         let counter = calls.clone();
-        let ticket = usage.reserve_async(bytes, move |_| _ = counter.fetch_add(1, SeqCst)).unwrap();
+        let ticket = usage.reserve_async(bytes, move |_| _ = counter.fetch_add(1, SeqCst)).unwrap().ticket();
         assert!(ticket.is_some());
         calls
     });
@@ -295,8 +295,8 @@ fn a_small_request_passes_one_that_is_too_large() {
 fn new_requests_leave_what_is_held_back_for_older_ones() {
     let usage = tracker(6400, None);
     usage.increase(6400).unwrap();
-    assert!(usage.reserve_async(100, |_| {}).unwrap().is_some());
-    let ticket = usage.reserve_async(50, |_| {}).unwrap().unwrap();
+    assert!(usage.reserve_async(100, |_| {}).unwrap().ticket().is_some());
+    let ticket = usage.reserve_async(50, |_| {}).unwrap().ticket().unwrap();
     usage.decrease(60).unwrap();
     usage.decrease(40).unwrap();
     assert_eq!(usage.bytes(), 6400);
@@ -316,7 +316,7 @@ fn a_cancel_waits_for_the_callback_that_stop_runs() {
         thread::sleep(Duration::from_millis(20));
         end.store(1, SeqCst);
     };
-    let ticket = usage.reserve_async(1, callback).unwrap().unwrap();
+    let ticket = usage.reserve_async(1, callback).unwrap().ticket().unwrap();
     thread::scope(|scope| {
         scope.spawn(|| usage.stop());
         started.wait();

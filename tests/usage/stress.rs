@@ -3,7 +3,7 @@
 use super::common::{Random, rounds, sampled, unless_miri};
 use super::{join, tracker, wait_until};
 use queuecore::cursor::{Cursor, DeferReady, FETCH_STARTED, Fetch, Message, Options, Pull, Store};
-use queuecore::usage::Usage;
+use queuecore::usage::{Submitted, Usage};
 use queuecore::{Error, Heap, Result, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::SeqCst};
@@ -53,7 +53,7 @@ impl Level {
             _ => self.usage.reserve_async(bytes, callback.clone()),
         };
         match answer {
-            Ok(Some(ticket)) => self.last_ticket.store(ticket, SeqCst),
+            Ok(Submitted::Waiting(ticket)) => self.last_ticket.store(ticket, SeqCst),
             _ => callback(answer.map(drop)),
         }
     }

@@ -495,7 +495,7 @@ mod loom_models {
             let mut account = Account::new(tracker(0, Some(&tenant))).unwrap();
             tenant.change(6);
             assert!(account.try_reserve(Source::Free, Goal::Reserve(4)));
-            root.reserve_async(4, |_| {}).unwrap().unwrap();
+            root.reserve_async(4, |_| {}).unwrap().ticket().unwrap();
 
             let for_tick = root.clone();
             let other = thread::spawn(move || for_tick.tick());

@@ -13,7 +13,7 @@ fn a_tick_releases_the_bytes_listed_before_it_and_returns_although_more_are_aban
     let [quiet_owner, busy_owner] = [&quiet, &busy].map(|tenant| PoolOwner::new(tenant).unwrap());
     quiet.change(50);
     busy.change(50);
-    let never_fits = root.reserve_async(100, drop).unwrap().unwrap();
+    let never_fits = root.reserve_async(100, drop).unwrap().ticket().unwrap();
     quiet_owner.abandon(ONE_BYTE);
     busy_owner.abandon(ONE_BYTE);
     let (tenant, owner) = (busy.clone(), busy_owner.clone());

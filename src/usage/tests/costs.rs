@@ -37,7 +37,7 @@ fn finding_the_request_that_fits_does_not_scan_the_others() {
 fn a_request_that_is_far_from_fitting_does_not_make_counting_take_the_lock() {
     let usage = simulated_tracker(1000 << 20, None);
     usage.increase(500 << 20).unwrap();
-    assert!(usage.reserve_async(600 << 20, |_| ()).unwrap().is_some());
+    assert!(usage.reserve_async(600 << 20, |_| ()).unwrap().ticket().is_some());
     let (done, is_done) = std::sync::mpsc::channel();
     thread::scope(|scope| {
         let _locked = usage.lock();

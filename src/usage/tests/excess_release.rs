@@ -29,7 +29,7 @@ fn an_excess_release_does_not_free_the_bytes_of_other_queues() {
     let (faulty, other) = (tracker(0, Some(&tenant)), tracker(0, Some(&tenant)));
     other.increase(990).unwrap();
     faulty.increase(10).unwrap();
-    other.reserve_async(11, drop).unwrap().unwrap();
+    other.reserve_async(11, drop).unwrap().ticket().unwrap();
     assert_eq!(faulty.decrease(1 << 56), Err(messages::EXCESS_RELEASE));
     let levels = [&faulty, &other, &tenant, &broker].map(Shared::stats);
     assert_eq!(levels.map(|stats| stats.bytes), [0, 990, 990, 990]);

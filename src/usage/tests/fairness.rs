@@ -4,6 +4,7 @@
 use super::simulated::{now, pass_time, simulated_tracker};
 use super::*;
 use crate::sync::{AtomicU64, SIMULATED_MILLISECONDS};
+use crate::usage::Submitted;
 use std::sync::Arc;
 
 const KIB: u64 = 1024;
@@ -29,7 +30,7 @@ impl Engine for Shared<Usage> {
     fn request(&mut self, bytes: u64) -> Grant {
         let grant = Arc::new(AtomicU64::new(u64::MAX));
         let shared = grant.clone();
-        if self.reserve_async(bytes, move |_| shared.store(now(), Relaxed)).unwrap().is_none() {
+        if self.reserve_async(bytes, move |_| shared.store(now(), Relaxed)).unwrap() == Submitted::Done {
             grant.store(now(), Relaxed);
         }
         grant
@@ -246,7 +247,7 @@ fn bytes_that_are_released_and_counted_again_do_not_prolong_setting_aside() {
 fn a_trim_keeps_the_cooldown_after_a_stall() {
     let mut usage = using(LIMIT);
     usage.tick();
-    let large = usage.reserve_async(MIB, |_| {}).unwrap().unwrap();
+    let large = usage.reserve_async(MIB, |_| {}).unwrap().ticket().unwrap();
     let small = usage.request(KIB);
     usage.release(KIB);
     pass_time(10);

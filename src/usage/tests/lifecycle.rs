@@ -74,7 +74,7 @@ fn a_callback_may_undo_a_stop_or_a_new_limit_and_repeat_its_request() {
             same_usage.set_limit(100).unwrap();
             _ = request(&same_usage, 20);
         };
-        usage.reserve_async(10, callback).unwrap();
+        _ = usage.reserve_async(10, callback).unwrap();
         end_request(&usage);
         usage.decrease(100).unwrap();
         assert_eq!(usage.bytes(), 20);

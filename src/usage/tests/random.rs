@@ -104,12 +104,12 @@ fn many_threads_reserve_on_two_levels() {
                                 let usage = child.clone();
                                 let ended = Arc::new(AtomicI64::new(0));
                                 let end = ended.clone();
-                                let ticket = child.reserve_async(bytes, move |result| {
+                                let submitted = child.reserve_async(bytes, move |result| {
                                     assert_eq!(end.fetch_add(1, SeqCst), 0);
                                     result.unwrap();
                                     usage.decrease(bytes).unwrap();
                                 });
-                                match ticket.unwrap() {
+                                match submitted.unwrap().ticket() {
                                     None => child.decrease(bytes).unwrap(),
                                     Some(ticket) if random.bool() => {
                                         let is_cancelled = child.cancel(ticket).is_ok();

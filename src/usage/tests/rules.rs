@@ -178,7 +178,7 @@ fn a_request_that_fits_does_not_stall_during_a_slow_listener() {
 #[test]
 fn setting_aside_ends_with_its_request() {
     let usage = with_free(0);
-    let (ticket, smaller) = (usage.reserve_async(100, drop).unwrap().unwrap(), request(&usage, 10));
+    let (ticket, smaller) = (usage.reserve_async(100, drop).unwrap().ticket().unwrap(), request(&usage, 10));
     usage.decrease(10).unwrap();
     assert!(!smaller());
     usage.cancel(ticket).unwrap();

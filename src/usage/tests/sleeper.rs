@@ -89,7 +89,7 @@ fn threads_are_woken_one_at_a_time_but_callbacks_do_not_wait_for_that() {
 #[test]
 fn a_request_that_is_cancelled_while_being_woken_does_not_block_the_next_one() {
     let usage = full_tracker();
-    let ticket = usage.reserve_async(200, drop).unwrap().unwrap();
+    let ticket = usage.reserve_async(200, drop).unwrap().ticket().unwrap();
     usage.lock().waiters.get_mut().unwrap().waking = std::num::NonZero::new(ticket);
     let next = Sleeper::new(&usage, Goal::Reserve(100));
     usage.decrease(100).unwrap();

@@ -4,6 +4,7 @@
 use super::simulated::{pass_time, simulated_tracker};
 use super::*;
 use crate::sync::AtomicU64;
+use crate::usage::Submitted;
 use std::sync::Arc;
 
 const KIB: u64 = 1024;
@@ -14,9 +15,9 @@ const MESSAGE_BYTES: u64 = 16 * KIB;
 /// Calls `reserve_async`, and increments `granted` when the bytes are reserved.
 fn request_into(usage: &Shared<Usage>, bytes: u64, granted: &Arc<AtomicU64>) {
     let counter = granted.clone();
-    let ticket =
+    let submitted =
         usage.reserve_async(bytes, move |result| _ = counter.fetch_add(result.is_ok().into(), SeqCst));
-    granted.fetch_add(ticket.unwrap().is_none().into(), SeqCst);
+    granted.fetch_add((submitted.unwrap() == Submitted::Done).into(), SeqCst);
 }
 
 /// Calls `reserve_async`, and returns a function that tells whether the request has been granted.

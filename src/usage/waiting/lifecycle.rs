@@ -30,6 +30,7 @@ use super::waiters::Waiters;
 use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, OnDemand, Shared};
 use crate::sync::{self, Ordering::*};
+use crate::usage::Submitted;
 use crate::usage::charge::Charge;
 use crate::usage::counter::Wakeups;
 use crate::usage::tracker::{Usage, full};
@@ -91,20 +92,19 @@ impl Shared<Usage> {
         }
     }
 
-    /// Makes a request with a callback, and returns its ticket. Returns `None` if the request was granted immediately,
-    /// in which case the callback never runs. `store_ticket` receives the ticket before any thread can run the
-    /// callback.
+    /// Makes a request with a callback, which never runs if the request is granted immediately. `store_ticket` receives
+    /// the ticket before any thread can run the callback.
     pub(crate) fn call_back(
         &self,
         goal: Goal,
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
         store_ticket: impl FnOnce(u64),
-    ) -> Result<Option<u64>> {
+    ) -> Result<Submitted> {
         let request =
             self.with_callback(goal, Requester::Broker, move |outcome| callback(outcome.result()))?;
         match self.submit_async(request, store_ticket)? {
-            (request, Answer::Later) => Ok(Some(request.ticket)),
-            (_, Answer::Now(outcome)) => outcome.result().map(|()| None),
+            (request, Answer::Later) => Ok(Submitted::Waiting(request.ticket)),
+            (_, Answer::Now(outcome)) => outcome.result().map(|()| Submitted::Done),
         }
     }
 

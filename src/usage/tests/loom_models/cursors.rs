@@ -40,7 +40,7 @@ fn abandoned_bytes_are_released_once() {
         let usage = tracker(10, None);
         let owner = PoolOwner::new(&usage).unwrap();
         usage.change(10);
-        let ticket = usage.reserve_async(10, |_| {}).unwrap().unwrap();
+        let ticket = usage.reserve_async(10, |_| {}).unwrap().ticket().unwrap();
         let other = spawn(1, &usage, move |usage| {
             usage.cancel(ticket).unwrap();
             usage.tick();
@@ -63,7 +63,7 @@ fn abandoned_bytes_are_found_by_the_next_tick() {
         let tenant = tracker(0, Some(&root));
         let owner = PoolOwner::new(&tenant).unwrap();
         tenant.change(10);
-        let ticket = root.reserve_async(10, |_| {}).unwrap().unwrap();
+        let ticket = root.reserve_async(10, |_| {}).unwrap().ticket().unwrap();
         owner.abandon(ReservedBytes { free: 1, ..ReservedBytes::default() });
         let other = spawn(1, &root, |root| root.tick_pools());
         owner.abandon(ReservedBytes { free: 2, ..ReservedBytes::default() });
@@ -83,7 +83,7 @@ fn a_trim_loses_no_request() {
         usage.change(10);
         usage.trim();
         let other = spawn(1, &usage, |usage| _ = usage.reserve_async(4, |_| {}).unwrap());
-        let ticket = usage.reserve_async(5, |_| {}).unwrap().unwrap();
+        let ticket = usage.reserve_async(5, |_| {}).unwrap().ticket().unwrap();
         usage.cancel(ticket).unwrap();
         usage.trim();
         other.join().unwrap();

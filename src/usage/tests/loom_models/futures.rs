@@ -102,7 +102,7 @@ fn a_future_that_was_polled_is_woken_again() {
     model(1, || {
         let (usage, task) = (tracker(10, None), Arc::new(Task::default()));
         usage.change(10);
-        let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
+        let ticket = usage.reserve_async(8, |_| {}).unwrap().ticket().unwrap();
         let mut future = Acquisition::start(&usage, 2, &task.clone().into());
         usage.change(-4);
         timer::wake_futures();

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::sync::{AtomicU64, Mutex};
+use crate::usage::Submitted;
 use std::sync::Arc;
 
 #[test]
@@ -13,7 +14,7 @@ fn the_ticket_is_stored_before_the_callback_runs() {
         let seen = ticket.clone();
         let other = spawn(1, &usage, |usage| usage.change(-8));
         let callback = move |_| assert_ne!(seen.load(SeqCst), 0);
-        usage.call_back(Goal::Reserve(5), callback, |number| ticket.store(number, SeqCst)).unwrap();
+        _ = usage.call_back(Goal::Reserve(5), callback, |number| ticket.store(number, SeqCst)).unwrap();
         other.join().unwrap();
         usage.check(5);
     });
@@ -26,7 +27,7 @@ fn a_sleeper_is_granted_after_the_first_in_line_stalls() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let ticket = usage.reserve_async(8, |_| {}).unwrap().unwrap();
+        let ticket = usage.reserve_async(8, |_| {}).unwrap().ticket().unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-4));
         usage.reserve(3, None).unwrap();
         other.join().unwrap();
@@ -82,7 +83,7 @@ fn one_release_grants_two_requests() {
     model(1, || {
         let usage = tracker(10, None);
         usage.change(10);
-        let is_pending = usage.reserve_async(4, |result| result.unwrap()).unwrap().is_some();
+        let is_pending = usage.reserve_async(4, |result| result.unwrap()).unwrap().ticket().is_some();
         assert!(is_pending);
         let other = spawn(1, &usage, |usage| usage.reserve(4, None).unwrap());
         usage.change(-9);
@@ -169,7 +170,7 @@ fn removing_a_listener_waits_for_its_call_alone() {
         usage.change(10);
         let broker = Arc::new((Mutex::new(()), AtomicU64::new(0)));
         let (locking, listening) = (broker.clone(), broker.clone());
-        usage.reserve_async(1, move |_| drop(sync::lock(&locking.0))).unwrap();
+        _ = usage.reserve_async(1, move |_| drop(sync::lock(&locking.0))).unwrap();
         usage
             .listen(move |_, _| {
                 assert_eq!(listening.1.fetch_add(1, SeqCst) & 8, 0, "a call after the end");
@@ -199,7 +200,7 @@ fn a_request_is_cancelled_while_it_succeeds() {
             result.unwrap();
             counter.fetch_add(1, SeqCst);
         };
-        let ticket = usage.reserve_async(5, callback).unwrap().unwrap();
+        let ticket = usage.reserve_async(5, callback).unwrap().ticket().unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-8));
         let is_cancelled = usage.cancel(ticket).is_ok();
         assert_eq!(calls.load(SeqCst), u64::from(!is_cancelled));
@@ -218,7 +219,7 @@ fn the_limit_is_lowered_below_a_request() {
         let calls = Arc::new(AtomicU64::new(0));
         let counter = calls.clone();
         let callback = move |result: Result<()>| _ = counter.fetch_add(1 + u64::from(result.is_ok()), SeqCst);
-        usage.reserve_async(9, callback).unwrap().unwrap();
+        usage.reserve_async(9, callback).unwrap().ticket().unwrap();
         let other = spawn(1, &usage, |usage| usage.change(-20));
         usage.set_limit(5).unwrap();
         other.join().unwrap();
@@ -236,7 +237,7 @@ fn a_low_watermark_notification_is_not_lost() {
         let other = spawn(1, &usage, |usage| usage.change(-4));
         let request = usage.notify_below(50, move |_| _ = counter.fetch_add(1, SeqCst)).unwrap();
         other.join().unwrap();
-        assert_eq!(calls.load(SeqCst), u64::from(request.is_some()));
+        assert_eq!(calls.load(SeqCst), u64::from(request != Submitted::Done));
         usage.check(4);
     });
 }
@@ -280,7 +281,7 @@ fn no_pin_outlasts_a_closed_tracker() {
             let leaf = tracker(0, Some(&middle));
             root.change(9);
             middle.change(1);
-            leaf.reserve_async(4, |_| {}).unwrap();
+            _ = leaf.reserve_async(4, |_| {}).unwrap();
             let other = spawn(1, &root, call);
             [middle, leaf].into_iter().for_each(|level| level.close());
             assert_eq!(root.bytes() % 9, 0);
@@ -322,7 +323,10 @@ fn a_new_admit_does_not_overtake_one_that_moves_to_the_parent() {
         let older = large_admit(&child);
         let other = spawn(1, &child, |child| {
             child.parent().unwrap().change(-6);
-            assert!(child.admit_async(20, |_| {}).unwrap().is_some(), "the newer request was granted first");
+            assert!(
+                child.admit_async(20, |_| {}).unwrap().ticket().is_some(),
+                "the newer request was granted first"
+            );
         });
         child.change(-1);
         other.join().unwrap();
@@ -362,7 +366,7 @@ fn an_admit_that_is_granted_at_once_does_not_make_another_wait() {
     model(1, || {
         let parent = tracker(100, None);
         let child = tracker(0, Some(&parent));
-        let other = spawn(1, &child, |child| assert_eq!(child.admit_async(1, |_| {}), Ok(None)));
+        let other = spawn(1, &child, |child| assert_eq!(child.admit_async(1, |_| {}), Ok(Submitted::Done)));
         let request = large_admit(&child);
         other.join().unwrap();
         drop(request);
@@ -378,7 +382,7 @@ fn a_child_that_is_dropped_during_a_grant_leaves_no_bytes() {
         let child = tracker(0, Some(&parent));
         parent.change(9);
         child.change(1);
-        child.reserve_async(4, |_| {}).unwrap();
+        _ = child.reserve_async(4, |_| {}).unwrap();
         let other = spawn(1, &parent, |parent| parent.change(-9));
         drop(child);
         other.join().unwrap();
@@ -392,7 +396,7 @@ fn small_queues_share_one_sixteenth() {
         let parent = tracker(256, None);
         let children = [(); 17].map(|()| tracker(0, Some(&parent)));
         parent.change(256);
-        let ticket = parent.reserve_async(200, |_| {}).unwrap().unwrap();
+        let ticket = parent.reserve_async(200, |_| {}).unwrap().ticket().unwrap();
         assert!(parent.try_reserve(1).is_err());
         parent.change(-100);
         children[2..].iter().for_each(|child| child.try_reserve(1).unwrap());
