@@ -1,4 +1,4 @@
-// The functions on which ReadPool is built. This header is internal, and is generated from src/ffi/scheduler.rs.
+// The functions on which ReadPool is built. This header is internal, and is generated from src/ffi/cpp_read_pool.rs.
 
 #ifndef QUEUECORE_READ_POOL_SCHEDULER_HPP
 #define QUEUECORE_READ_POOL_SCHEDULER_HPP

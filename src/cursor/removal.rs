@@ -1,8 +1,8 @@
 //! Removes messages that have expired, were aborted or were purged, and keeps their rows out of later reads.
 
 use super::accounting::window_shrinking;
+use super::messages::aborted_or_purged::Span;
 use super::messages::entries::Body;
-use super::messages::withdrawn::Span;
 use super::store::END;
 use super::{Cursor, Message, Store};
 
@@ -59,7 +59,7 @@ impl<S: Store> Cursor<S> {
     }
 }
 
-/// Keeping withdrawn messages out of later reads: see `messages/withdrawn.rs`.
+/// Keeping withdrawn messages out of later reads: see `messages/aborted_or_purged.rs`.
 impl<S: Store> Cursor<S> {
     /// No range of the backlog begins before this sequence, now or after any eviction.
     fn first_readable(&self) -> u64 {

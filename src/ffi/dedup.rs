@@ -2,8 +2,8 @@
 
 use super::arguments::{Growing, GrowingOutput, Output, array, end_of, input, options, output_array};
 use super::common::{qc_allocator, qc_status};
+use super::handles::{Opaque, bytes, call, call_alone, create, destroy, published, read_alone};
 use super::history::{qc_key, qc_record};
-use super::object::{Opaque, bytes, call, call_alone, create, destroy, published, read_alone};
 use crate::dedup::{self, Deduplicator, NO_KEY, Options, Outcome, Position, Publish, Sink, Write};
 use crate::error::{Error, Result};
 use crate::history::{self, Entry};

@@ -2,7 +2,7 @@
 
 use super::arguments::{Growing, GrowingOutput, Output, array, end_of, input, options, output_array};
 use super::common::{fail, qc_allocator, qc_status};
-use super::object::{Opaque, bytes, call, call_alone, create, destroy, published, read_alone};
+use super::handles::{Opaque, bytes, call, call_alone, create, destroy, published, read_alone};
 use crate::error::{Error, Result};
 use crate::history::{Entry, History, Lookup, Options, Position, Presence, key_from_bytes};
 use crate::sync::{AtomicU64, Ordering::Relaxed};

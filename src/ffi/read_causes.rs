@@ -6,7 +6,7 @@
 use super::arguments::Output;
 use super::common::qc_status;
 use super::group::{QueueStore, for_any_thread, qc_group, qc_queue_id, queue_id, read_group};
-use super::object::call;
+use super::handles::call;
 use crate::error::Error;
 use crate::group::{Group, ReadCause};
 use std::ffi::{c_char, c_int};

@@ -5,7 +5,7 @@
 //! as an `Object` does, so the same checks apply. A tracker has at most one such pointer, which owns one reference.
 
 use super::common::{fail, qc_status};
-use super::object::{call, check_tag};
+use super::handles::{call, check_tag};
 use super::usage::qc_usage;
 use crate::error::{Error, Result};
 use crate::memory::Shared;

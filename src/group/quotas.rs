@@ -30,15 +30,74 @@
 //!
 //! # Why the guarantees hold
 //! Weights decide how large pages and caches may be, and which cache is evicted first. However small a queue's
-//! weight, its page and its cache may have at least its window and one message (`policy::quota`). The rules for whether
+//! weight, its page and its cache may have at least its window and one message (`quota`). The rules for whether
 //! a pull may read, what it may borrow and when its turn comes do not depend on them. Nor does a weight protect
 //! a cache from a waiting producer once its consumers have stopped pulling, because an inactive queue also evicts
 //! within its quota.
 
 use super::parent::Parent;
-use super::policy::{self, IDLE_TICKS, LARGE_CACHE_BYTES};
+use super::timer::IDLE_TICKS;
 use crate::usage::{Claims, Usage};
 use std::num::{NonZeroU8, NonZeroU64};
+
+/// Quotas limit pages from this percentage of a parent's limit. Below it, memory is plentiful, and any queue may cache.
+pub const QUOTA_PERCENT: u32 = 70;
+
+/// All base quotas together take this fraction of the limit. The rest is for messages in flight, which determine the
+/// throughput.
+pub const QUOTAS_DIVISOR: u64 = 4;
+
+/// The base quota while no quotas apply.
+pub const NO_QUOTA: u64 = u64::MAX;
+
+/// A queue without a backlog has a claim only if its cache, times its weight, is larger than this. Claims for thousands
+/// of smaller caches would shorten all pages. Without the weight, dozens of busy queues could each keep 1 MiB from a
+/// producer, because their weights would raise their quotas, and lower nobody's.
+const LARGE_CACHE_BYTES: u32 = 1 << 20;
+
+/// Whether a queue counts when the quotas are divided, and why.
+#[derive(Clone, Copy, PartialEq, Default, Debug)]
+pub enum Claim {
+    #[default]
+    None,
+    /// It has consumers and a backlog.
+    Backlog,
+    /// It has both, but waits at the read limit. It needs no memory yet, so it does not count, and shortens no other
+    /// queue's page.
+    InLine,
+    /// It has consumers and a large cache. If such queues did not count, each of them could keep a quarter of the limit
+    /// from a producer. Idle queues are excluded: a reservation can evict their whole cache anyway, so their claims
+    /// would only shorten other pages.
+    LargeCache,
+}
+
+#[inline(always)]
+pub fn claim(
+    has_consumers: bool,
+    has_backlog: bool,
+    is_in_line: bool,
+    has_large_cache: bool,
+    is_idle: bool,
+) -> Claim {
+    if has_backlog && has_consumers {
+        if is_in_line { Claim::InLine } else { Claim::Backlog }
+    } else if has_large_cache && has_consumers && !is_idle {
+        Claim::LargeCache
+    } else {
+        Claim::None
+    }
+}
+
+/// The equal part of a limit for each queue with a claim.
+pub fn equal_part(limit: u64, claims: u64) -> u64 {
+    limit / QUOTAS_DIVISOR / claims.max(1)
+}
+
+/// What evictions leave in a queue's cache. Less than the prefetch window would throttle its consumers. With consumers
+/// it is never 0, or the page of an asynchronous read could be evicted before every pull.
+pub fn quota(base_quota: u64, window: u64, has_consumers: bool) -> u64 {
+    if has_consumers { base_quota.max(window).max(1) } else { 0 }
+}
 
 const QUOTAS_PER_LARGE_PAGE: u64 = 4;
 
@@ -113,7 +172,7 @@ impl Weight {
 
 /// Returns the quota at a tracker for a queue with the mean weight.
 pub fn equal_quota(level: &Usage) -> u64 {
-    policy::base_quota(level.limit(), level.quota_claims().queues)
+    equal_part(level.limit(), level.quota_claims().queues)
 }
 
 /// Returns the smallest [`equal_quota`] among the parents that have a limit, or 0 if none has.
@@ -125,7 +184,7 @@ pub fn smallest_equal_quota(parents: &[Parent]) -> u64 {
 /// Returns the quota at a tracker for a queue with a weight of 1.
 pub fn base_quota(level: &Usage) -> u64 {
     let claims = level.quota_claims();
-    let equal_quota = policy::base_quota(level.limit(), claims.queues);
+    let equal_quota = equal_part(level.limit(), claims.queues);
     if claims.weights == 0 {
         return equal_quota;
     }

@@ -14,7 +14,7 @@
 //! has failed too, so the next pull reports the error instead of joining the line again.
 //!
 //! # The default limit
-//! Unless the broker sets a limit, the reads in progress share a quarter of the memory limit (`policy::read_budget`).
+//! Unless the broker sets a limit, the reads in progress share a quarter of the memory limit (`read_budget`).
 //! That applies only from the usage at which quotas do, because reads have whole pages below it anyway.
 //!
 //! Such a broker has not prepared for a line, so two things must not stop it:
@@ -47,14 +47,35 @@
 use super::Group;
 use super::lists::{Lists, Slot, grow_to};
 use super::parent::Parent;
-use super::policy::{self, IDLE_TICKS, MAX_STEPS_PER_CALL, NO_QUOTA};
 use super::queue::Queue;
+use super::quotas::{NO_QUOTA, QUOTAS_DIVISOR};
 use super::stats::Counters;
+use super::timer::{IDLE_TICKS, MAX_STEPS_PER_CALL};
 use crate::cursor::{ReadGate, Store, Wait};
 use crate::error::Result;
 use crate::memory::Heap;
 use allocator_api2::vec::Vec;
 use std::num::NonZeroU32;
+
+/// However small the memory limit, this many reads may run at once, with smaller pages. That keeps four connections
+/// busy.
+const MIN_DEFAULT_READS: u64 = 8;
+
+/// The memory for one group's reads in progress at a parent: its part of a quarter of the limit.
+fn read_budget(limit: u64, groups: u64) -> u64 {
+    limit / QUOTAS_DIVISOR / groups.max(1)
+}
+
+/// As many reads as the budget has room for, if each reserves a default page of 1 MiB.
+fn default_max_reads(budget: u64) -> u64 {
+    (budget >> 20).max(MIN_DEFAULT_READS)
+}
+
+/// The largest page while `other_reads` are running or in line. A read without competition is not limited, so neither
+/// is a store that answers at once.
+fn page_share(budget: u64, other_reads: u64) -> u64 {
+    if other_reads == 0 { NO_QUOTA } else { (budget / default_max_reads(budget).min(other_reads + 1)).max(1) }
+}
 
 pub struct ReadLimit {
     /// 0 means no limit, or that the default limit does not apply now.
@@ -114,16 +135,15 @@ impl ReadLimit {
         if !parents.iter().all(Parent::is_below_quota_threshold) {
             let limited = parents.iter().filter(|parent| parent.limit() > 0);
             default_limit.budget =
-                limited.map(|parent| policy::read_budget(parent.limit(), parent.usage().group_count())).min();
+                limited.map(|parent| read_budget(parent.limit(), parent.usage().group_count())).min();
         }
-        self.max_reads = default_limit.budget.map_or(0, policy::default_max_reads);
+        self.max_reads = default_limit.budget.map_or(0, default_max_reads);
     }
 
     /// The largest page that the default read limit allows for the next read.
     pub fn page_share(&self) -> u64 {
         let budget = self.default_limit.as_ref().and_then(|limit| limit.budget);
-        budget
-            .map_or(NO_QUOTA, |budget| policy::page_share(budget, self.running + self.queues.listed() as u64))
+        budget.map_or(NO_QUOTA, |budget| page_share(budget, self.running + self.queues.listed() as u64))
     }
 
     /// Call it once per tick. It ends a stall at the default limit.

@@ -1,5 +1,5 @@
 //! The read pool that Rust, C and C++ share. `owning/read_pool.rs` is its Rust API, `ffi/read_pool` is its C API, and
-//! the C++ class calls it through `ffi/scheduler.rs`.
+//! the C++ class calls it through `ffi/cpp_read_pool.rs`.
 //!
 //! | File | Purpose |
 //! |---|---|

@@ -5,8 +5,8 @@
 //! | All bytes must fit | `try_reserve` | `reserve` | `reserve_async` |
 //! | One byte must be free, as in Kafka and Pulsar | `try_admit` | `admit` | `admit_async` |
 //!
-//! They share the fast path in `charge.rs`, and allocate a request (`waiting/`) only if they have to wait. A call that
-//! fails leaves no bytes counted.
+//! They share the fast path in `hierarchy.rs`, and allocate a request (`waiting/`) only if they have to wait. A call
+//! that fails leaves no bytes counted.
 
 use super::amount;
 use super::tracker::Usage;

@@ -9,7 +9,7 @@
 //! Together, the steps make the same writes in the same order as `add`, `is_full` and `percent`, and base the writes on
 //! the same reads. The counter's invariants therefore apply unchanged, and threads may mix both forms on one tracker.
 
-use super::counter::change::suits_shard;
+use super::counter::increase_decrease::suits_shard;
 use super::counter::{Counter, OwnSlot, SlowPath};
 use super::tracker::Usage;
 use crate::sync::{self, Ordering::Relaxed, tsan};

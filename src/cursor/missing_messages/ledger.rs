@@ -29,8 +29,8 @@
 //! A page is therefore complete once the broker has reported the rows that it had deleted. Whenever the ledger lacks
 //! information, as after an `open` without a count, it expects too little.
 
+use crate::cursor::messages::aborted_or_purged::Withdrawn;
 use crate::cursor::messages::backlog::Backlog;
-use crate::cursor::messages::withdrawn::Withdrawn;
 use crate::cursor::store::{END, Message};
 use std::mem::{replace, take};
 use std::ops::Range;

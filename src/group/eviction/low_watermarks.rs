@@ -4,10 +4,10 @@
 //! Such a broker pauses its producers until the usage falls below a low watermark, which caches could prevent
 //! indefinitely. But evicting for a watermark that is out of reach would only cause rereads. So in `next_ready` and
 //! `tick`, each group publishes an *offer* at the parent, the bytes that it could evict, and evicts only if all offers
-//! together are enough (`policy::can_reach_low_watermark`).
+//! together are enough (`can_reach_low_watermark`).
 //!
 //! Queues without consumers are evicted first. The largest caches of the others follow once the usage is at 70 % or has
-//! stopped falling (`policy::CatchUpPeriod`).
+//! stopped falling (`CatchUpPeriod`).
 //!
 //! Every `WAIVER_TICKS`, a notification is *waived* if the usage would be below its watermark without caches, kept
 //! bodies and reads in progress: it completes, and nothing is evicted. That memory is freed anyway once producers need
@@ -23,9 +23,78 @@
 
 use crate::cursor::{Evicted, Store};
 use crate::group::Group;
-use crate::group::policy::{self, LOW_WATERMARK_QUOTA_TICKS, MAX_STEPS_PER_CALL};
+use crate::group::eviction::eviction_step;
 use crate::group::queue::Queue;
+use crate::group::quotas::{NO_QUOTA, QUOTAS_DIVISOR, equal_part};
+use crate::group::timer::{IDLE_TICKS, MAX_STEPS_PER_CALL};
 use crate::usage::{EvictionOffer, LowWatermark};
+
+/// After a queue with consumers has evicted for a notification, quotas apply at any usage for this many ticks.
+/// Otherwise a broker that renews its notification would have every new page evicted.
+const LOW_WATERMARK_QUOTA_TICKS: u64 = 1000;
+
+/// This often, a pending notification is completed if only memory for paging keeps the usage above its watermark.
+pub const WAIVER_TICKS: u64 = 300;
+
+/// Whether evictions in `all` groups can reach a low watermark. If not, nothing is evicted, because a permanent
+/// notification at a low mark would cause the same pages to be reread forever.
+///
+/// Queues with consumers keep their prefetch windows, and a quarter of the limit in total. Idle queues are not entitled
+/// to that quarter, because their consumers may never drain a cache, and the notification would wait indefinitely.
+fn can_reach_low_watermark(low_watermark: LowWatermark, limit: u64, all: EvictionOffer) -> bool {
+    let quotas_beyond_windows = (limit / QUOTAS_DIVISOR).saturating_sub(all.window_bytes);
+    let beyond_quotas = all.bytes_with_consumers.saturating_sub(quotas_beyond_windows);
+    let from_queues_with_consumers =
+        if all.groups_done_waiting > 0 { beyond_quotas.max(all.idle_bytes) } else { 0 };
+    all.bytes_without_consumers + from_queues_with_consumers >= low_watermark.missing_bytes
+}
+
+/// The most that a queue with consumers evicts for a notification in one step. Taking half of the excess shrinks the
+/// caches evenly.
+pub fn step_for_low_watermark(evictable_bytes: u64, window: u64) -> u64 {
+    evictable_bytes.saturating_sub(window).div_ceil(2)
+}
+
+/// The base quota for a notification at a queue's own limit. Busy consumers lower the usage themselves, without a
+/// second read.
+pub fn base_quota_for_own_low_watermark(limit: u64, is_idle: bool) -> u64 {
+    if is_idle { equal_part(limit, 1) } else { NO_QUOTA }
+}
+
+/// How long a notification waits before queues with consumers are evicted for it. Below 70 %, the broker has paused its
+/// producers precisely so that these consumers can catch up. The period therefore lasts until the usage reaches 70 %,
+/// or has reached no new low for `IDLE_TICKS`.
+#[derive(Clone, Copy, Default)]
+pub struct CatchUpPeriod {
+    ticket: Option<u64>,
+    least_missing_bytes: u64,
+    end: u64,
+}
+
+impl CatchUpPeriod {
+    pub fn updated(
+        self,
+        low_watermark: LowWatermark,
+        is_below_quota_threshold: bool,
+        now: u64,
+    ) -> CatchUpPeriod {
+        let is_new = Some(low_watermark.ticket) != self.ticket;
+        let has_progress = !self.is_over(now) && low_watermark.missing_bytes < self.least_missing_bytes;
+        if is_below_quota_threshold && !is_new && !has_progress {
+            return self;
+        }
+        let end = if is_below_quota_threshold { now + IDLE_TICKS } else { now };
+        CatchUpPeriod {
+            ticket: Some(low_watermark.ticket),
+            least_missing_bytes: low_watermark.missing_bytes,
+            end,
+        }
+    }
+
+    pub fn is_over(self, now: u64) -> bool {
+        now >= self.end
+    }
+}
 
 const MILLION: u128 = 1_000_000;
 
@@ -50,7 +119,7 @@ impl<S: Store> Group<S> {
     /// Call it once per tick. While a notification is pending, it starts a census every `WAIVER_TICKS`, and waives the
     /// notifications once that has visited all queues.
     pub(in crate::group) fn waive_low_watermarks(&mut self) {
-        if self.timer.now().is_multiple_of(policy::WAIVER_TICKS)
+        if self.timer.now().is_multiple_of(WAIVER_TICKS)
             && self.parents.iter().any(|parent| parent.usage().low_watermark().is_some())
         {
             self.census.get_or_insert_default();
@@ -77,10 +146,10 @@ impl<S: Store> Group<S> {
     fn evict_step_for_low_watermark(&mut self, level: usize) -> Option<Evicted> {
         let (low_watermark, all) = self.update_offer(level)?;
         let limit = self.parents[level].limit();
-        if low_watermark.missing_bytes == 0 || !policy::can_reach_low_watermark(low_watermark, limit, all) {
+        if low_watermark.missing_bytes == 0 || !can_reach_low_watermark(low_watermark, limit, all) {
             return None;
         }
-        let bytes = low_watermark.missing_bytes.min(policy::eviction_step(limit));
+        let bytes = low_watermark.missing_bytes.min(eviction_step(limit));
         if let Some(evicted) = self.evict_without_consumers(bytes) {
             return Some(evicted);
         }

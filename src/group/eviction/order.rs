@@ -6,6 +6,7 @@
 
 use crate::error::Result;
 use crate::group::lists::{Lists, Slot};
+use crate::group::quotas::Weight;
 use crate::memory::Heap;
 
 /// The highest rank is evicted first.
@@ -37,6 +38,34 @@ impl Rank {
         let quarter = bytes.max(4) >> (doublings - 2) & 3;
         Rank((u64::from(doublings) * 4 + quarter).min(Rank::LAST_WITH_CONSUMERS.0.into()) as u8)
     }
+}
+
+/// Queues without consumers rank highest, because nobody will miss their caches. Among the others, the largest cache
+/// comes first, because its newest messages are needed last. Its size is divided by its weight.
+#[inline(always)]
+pub fn rank(
+    evictable_bytes: u64,
+    eviction_leftover_bytes: u64,
+    window: u64,
+    has_consumers: bool,
+    weight: Weight,
+) -> Rank {
+    if evictable_bytes == 0 {
+        return Rank::UNLISTED;
+    }
+    let bytes = evictable_bytes.saturating_sub(eviction_leftover_bytes);
+    if bytes <= window {
+        Rank::WITHIN_WINDOW
+    } else if has_consumers {
+        Rank::beyond_window(weight.per_unit(bytes))
+    } else {
+        Rank::without_consumers(bytes)
+    }
+}
+
+/// Whether a cache of this rank exceeds its quota. Ranks are coarse, so an excess of up to a quarter goes unnoticed.
+pub fn exceeds_quota(rank: Rank, base_quota: u64) -> bool {
+    rank > Rank::beyond_window(base_quota)
 }
 
 const RANKS: usize = 256;

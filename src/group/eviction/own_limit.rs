@@ -10,8 +10,10 @@
 
 use crate::cursor::Store;
 use crate::group::Group;
+use crate::group::eviction::low_watermarks::base_quota_for_own_low_watermark;
+use crate::group::eviction::producers::{EvictionScope, bytes_from_inactive};
 use crate::group::lists::Slot;
-use crate::group::policy::{self, EvictionScope};
+use crate::group::quotas::equal_part;
 use crate::group::timer::{Deadline, Reminder};
 
 impl<S: Store> Group<S> {
@@ -26,9 +28,9 @@ impl<S: Store> Group<S> {
             let limit = queue.cursor.usage().limit();
             let evicted = if scope == EvictionScope::InactiveQueuesToo && queue.is_inactive(self.timer.now())
             {
-                queue.evict_within_quota(policy::bytes_from_inactive(limit, shortage))
+                queue.evict_within_quota(bytes_from_inactive(limit, shortage))
             } else {
-                queue.evict_beyond_quota(policy::base_quota(limit, 1), shortage.missing_bytes)
+                queue.evict_beyond_quota(equal_part(limit, 1), shortage.missing_bytes)
             };
             self.index.count_eviction(queue, evicted);
             if evicted.bytes < shortage.missing_bytes {
@@ -47,8 +49,7 @@ impl<S: Store> Group<S> {
         let Some(queue) = self.queues.at(slot) else { return };
         loop {
             let Some(low_watermark) = queue.cursor.usage().low_watermark() else { return };
-            let base_quota =
-                policy::base_quota_for_own_low_watermark(queue.cursor.usage().limit(), queue.is_idle);
+            let base_quota = base_quota_for_own_low_watermark(queue.cursor.usage().limit(), queue.is_idle);
             let evictable_bytes = queue.cursor.evictable_bytes();
             let evicted = if queue.has_unused_read_ahead() && evictable_bytes >= low_watermark.missing_bytes {
                 queue.evict_within_quota(low_watermark.missing_bytes)

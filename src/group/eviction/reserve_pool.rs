@@ -12,9 +12,53 @@
 
 use crate::cursor::Store;
 use crate::group::Group;
-use crate::group::policy::MAX_STEPS_PER_CALL;
+use crate::group::timer::MAX_STEPS_PER_CALL;
 use crate::group::timer::Reminder;
 use std::mem::replace;
+
+/// Whether an idle queue lends its fair share. Without lending, thousands of idle queues would dilute the share until
+/// busy ones read one message at a time.
+pub fn lends_share(has_in_flight: bool, borrowed_bytes: u64, is_draining_backlog: bool) -> bool {
+    !has_in_flight && borrowed_bytes == 0 && !is_draining_backlog
+}
+
+/// What a queue's consumers are doing when lent shares are reclaimed.
+#[derive(Clone, Copy)]
+pub enum Activity {
+    Active,
+    Inactive {
+        /// The queue's last pull has returned nothing, and still waits.
+        has_waiting_pull: bool,
+    },
+}
+
+/// What reclaiming lent shares leaves in a cache, rounded up or down to whole messages.
+#[derive(Clone, Copy)]
+pub enum KeptBytes {
+    AtLeast(u64),
+    AtMost(u64),
+}
+
+/// An active queue keeps its prefetch window or its own fair share, or slow consumers would need a read per message. An
+/// inactive one keeps no more of the pool than if no shares had been lent, or stalled consumers would block batches
+/// that the progress guarantee covers. But if its pull is waiting, it keeps the rest of its window, or every page of an
+/// asynchronous store could be evicted before its delivery.
+pub fn kept_after_reclaim(
+    share_among_all: u64,
+    window: u64,
+    in_flight_bytes: u64,
+    activity: Activity,
+) -> KeptBytes {
+    match activity {
+        Activity::Active => KeptBytes::AtLeast(share_among_all.max(window)),
+        Activity::Inactive { has_waiting_pull: true } => {
+            KeptBytes::AtLeast(share_among_all.max(window).saturating_sub(in_flight_bytes))
+        }
+        Activity::Inactive { has_waiting_pull: false } => {
+            KeptBytes::AtMost(share_among_all.saturating_sub(in_flight_bytes))
+        }
+    }
+}
 
 impl<S: Store> Group<S> {
     /// Evicts the borrowers without consumers, in FIFO order, for as long as a pool is short.
@@ -30,7 +74,7 @@ impl<S: Store> Group<S> {
         }
     }
 
-    /// Reclaims lent shares, including what queues have kept after their consumers left. `policy::kept_after_reclaim`
+    /// Reclaims lent shares, including what queues have kept after their consumers left. `kept_after_reclaim`
     /// says what stays. Short pages trigger this too, because a queue with nothing in flight gets one instead of
     /// waiting, unless it has a hard limit.
     pub(in crate::group) fn reclaim_lent_shares(&mut self) {

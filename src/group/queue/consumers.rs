@@ -11,7 +11,14 @@
 //! | `consumers_left` | | `Gone` | `BetweenPolls` | | |
 //! | `POLLING_TICKS` pass after a departure | | | | `Gone` | |
 
-use crate::group::policy;
+/// Polling consumers are expected back for this many ticks. Otherwise each poll at a full broker would read a whole
+/// page, only to have it evicted. That costs little if polls are less frequent.
+pub const POLLING_TICKS: u64 = 1000;
+
+/// Whether consumers that come back now count as polling.
+pub fn is_poll(left_at: u64, now: u64) -> bool {
+    now - left_at < POLLING_TICKS
+}
 
 #[derive(Clone, Copy)]
 pub enum Consumers {
@@ -28,7 +35,7 @@ use Consumers::*;
 pub struct Departure {
     pub tick: u64,
     /// The consumers asked for a message, and left during its read or before a pull collected it. They are then *owed*
-    /// that message: see `policy::owed_bytes`.
+    /// that message: see `owed_bytes` in `queue/eviction.rs`.
     pub is_before_delivery: bool,
 }
 
@@ -56,7 +63,7 @@ impl Consumers {
 
     pub fn arrive(&mut self, now: u64) {
         *self = match *self {
-            BetweenPolls(departure) | Gone(departure) if policy::is_poll(departure.tick, now) => Polling,
+            BetweenPolls(departure) | Gone(departure) if is_poll(departure.tick, now) => Polling,
             NoneYet | BetweenPolls(_) | Gone(_) => Attached,
             Attached | Polling => *self,
         };

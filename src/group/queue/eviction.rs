@@ -6,7 +6,15 @@
 
 use super::Queue;
 use crate::cursor::{Directive, Evicted, Store};
-use crate::group::policy::{self, Activity, KeptBytes};
+use crate::group::eviction::low_watermarks::step_for_low_watermark;
+use crate::group::eviction::reserve_pool::{Activity, KeptBytes, kept_after_reclaim};
+
+/// The bytes that stay in a cache regardless of its quota. Evictions take whole messages, so one byte keeps the next
+/// message. Consumers are *owed* that message if they left during its read, because at a full broker, short polls would
+/// otherwise never receive one.
+fn owed_bytes(are_owed_a_message: bool) -> u64 {
+    are_owed_a_message.into()
+}
 
 impl<S: Store> Queue<S> {
     /// Evicts about `bytes`, as far as they exceed the queue's quota.
@@ -40,9 +48,8 @@ impl<S: Store> Queue<S> {
     /// is evicted too, because `surplus` has counted on that. One that consumers wait for stays, or its read and the
     /// next notification could alternate forever.
     pub fn evict_for_low_watermark(&mut self, bytes: u64) -> Evicted {
-        let step = policy::step_for_low_watermark(self.cursor.evictable_bytes(), self.window_bytes());
-        let evicted =
-            self.cursor.evict_beyond(policy::owed_bytes(self.is_next_message_awaited()), bytes.min(step));
+        let step = step_for_low_watermark(self.cursor.evictable_bytes(), self.window_bytes());
+        let evicted = self.cursor.evict_beyond(owed_bytes(self.is_next_message_awaited()), bytes.min(step));
         self.eviction_leftover_bytes = if evicted.messages == 0 { self.cursor.evictable_bytes() } else { 0 };
         evicted
     }
@@ -62,7 +69,7 @@ impl<S: Store> Queue<S> {
         if self.consumers.are_owed_a_message() && self.consumers.are_between_polls() {
             return Evicted::default();
         }
-        let kept = policy::kept_after_reclaim(
+        let kept = kept_after_reclaim(
             self.cursor.share_among_all(),
             self.window_bytes(),
             self.cursor.in_flight_bytes(),
@@ -98,6 +105,6 @@ impl<S: Store> Queue<S> {
     }
 
     fn owed_bytes(&self) -> u64 {
-        policy::owed_bytes(self.consumers.are_owed_a_message())
+        owed_bytes(self.consumers.are_owed_a_message())
     }
 }

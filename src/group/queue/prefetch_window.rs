@@ -7,7 +7,13 @@
 
 use super::Queue;
 use crate::cursor::Store;
-use crate::group::policy;
+
+/// The prefetch window in bytes. It is capped at the option `page_bytes`, or a consumer with unlimited credit would
+/// protect any amount of cache.
+#[inline]
+fn window(in_flight_bytes: u64, credit_bytes: u64, page_bytes: u64) -> u64 {
+    in_flight_bytes.saturating_add(credit_bytes).min(page_bytes)
+}
 
 #[derive(Default)]
 pub struct PrefetchWindow {
@@ -63,7 +69,7 @@ impl<S: Store> Queue<S> {
             }
         }
         let credit_bytes = message_bytes.saturating_mul(unused_credit as u64);
-        self.window.bytes = policy::window(in_flight_bytes, credit_bytes, self.cursor.full_page_bytes());
+        self.window.bytes = window(in_flight_bytes, credit_bytes, self.cursor.full_page_bytes());
     }
 
     /// Resets the prefetch window until the next pull. Otherwise it would protect the cache of every hung consumer, and

@@ -5,7 +5,7 @@
 
 use super::Queue;
 use crate::cursor::Store;
-use crate::group::policy::TWO_TICKS;
+use crate::group::timer::TWO_TICKS;
 use crate::group::timer::{Reminder, Timer};
 use crate::group::wake_up::{Event, Inbox};
 use std::num::NonZeroU64;

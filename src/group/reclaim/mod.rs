@@ -25,12 +25,12 @@ pub(super) mod allowance;
 use super::call::Evictions;
 use super::eviction::order::Rank;
 use super::lists::{Lists, Slot};
-use super::policy::MAX_STEPS_PER_CALL;
 use super::queue::Queue;
 use super::wake_up::Inbox;
 use super::{Group, QueueId};
 use crate::cursor::Store;
 use crate::error::{Error, Result};
+use crate::group::timer::MAX_STEPS_PER_CALL;
 use crate::memory::Heap;
 use std::mem::take;
 

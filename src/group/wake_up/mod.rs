@@ -17,9 +17,10 @@ pub(super) mod futures;
 
 use super::eviction::order::Rank;
 use super::lists::{Lists, Slot};
-use super::policy::{EVICTION_PERCENT, exceeds_quota};
 use super::quotas;
 use crate::error::Result;
+use crate::group::eviction::EVICTION_PERCENT;
+use crate::group::eviction::order::exceeds_quota;
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, Mutex};
 use crate::usage::{Cause, Usage};

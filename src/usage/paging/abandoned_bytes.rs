@@ -18,7 +18,7 @@ use crate::memory::Shared;
 use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
 use crate::usage::counter::Wakeups;
 use crate::usage::tracker::Usage;
-use crate::usage::waiting::keys::QUEUED;
+use crate::usage::waiting::search_keys::QUEUED;
 use std::mem::{replace, take};
 
 /// The reserved bytes that the cursors of one tracker's children have abandoned, and that still have to be released.

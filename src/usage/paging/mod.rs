@@ -14,8 +14,8 @@
 //!
 //! Some paging code has to live with the rest of the tracker. `waiting/` treats the requests of cursors
 //! (`Requester::Cursor` and `Goal::Page`) specially, and `waiting/pin.rs` also waits for the pins on a reserve pool.
-//! `charge.rs` has the reservations for caches and for a single level. `charge.rs` reports refusals to `shortage.rs`,
-//! and `waiting/` reports new requests.
+//! `hierarchy.rs` has the reservations for caches and for a single level. `hierarchy.rs` reports refusals to
+//! `shortage.rs`, and `waiting/` reports new requests.
 
 mod abandoned_bytes;
 pub(super) mod quotas;

@@ -25,11 +25,11 @@ use super::window_shrinking::{GracePeriod, WindowShrinking};
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::{self, AtomicI64, AtomicU32, AtomicU64, OnceLock, Ordering::*};
-use crate::usage::charge::Charge;
 use crate::usage::counter::percent::NEVER;
+use crate::usage::hierarchy::Charge;
 use crate::usage::tracker::Usage;
 use crate::usage::waiting::Goal;
-use crate::usage::waiting::keys::QUEUED;
+use crate::usage::waiting::search_keys::QUEUED;
 use std::ops::{Index, IndexMut};
 
 /// The size of the reserve pool is the limit divided by this number. `cursor/policy/thresholds.rs` has the reasons.

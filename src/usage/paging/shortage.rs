@@ -25,7 +25,7 @@ use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
 use crate::usage::counter::percent::lowest_usage_at;
 use crate::usage::tracker::Usage;
-use crate::usage::waiting::keys::{ADMIT, COALESCING, Keys, LOW_WATERMARK, NO_PLACE};
+use crate::usage::waiting::search_keys::{ADMIT, COALESCING, Keys, LOW_WATERMARK, NO_PLACE};
 use crate::usage::waiting::{Goal, Request, Requester};
 use allocator_api2::boxed::Box;
 
@@ -115,10 +115,10 @@ pub(crate) struct EvictionOffer {
     /// The sum of the prefetch windows of the queues with consumers.
     pub window_bytes: u64,
     /// The number of groups that have stopped waiting for consumers to bring the usage down to the low watermark
-    /// (`CatchUpPeriod` in `group/policy.rs`). While this is 0, only `bytes_without_consumers` count as evictable.
+    /// (`group/eviction/low_watermarks.rs`). While this is 0, only `bytes_without_consumers` count as evictable.
     pub groups_done_waiting: u32,
     /// The bytes of all caches, sent bodies and reads in progress, in millionths of the limit. It is updated only every
-    /// `WAIVER_TICKS` (`group/policy.rs`).
+    /// `WAIVER_TICKS` (`group/eviction/low_watermarks.rs`).
     pub paging_ppm: u32,
 }
 
@@ -208,7 +208,7 @@ impl Watch {
     }
 
     /// Tells the other groups that an eviction has made a reservation of `bytes` fit. Each of them may have evicted a
-    /// part of the bytes, found that this was not enough, and backed off (`Backoff` in `group/policy.rs`). Learning of
+    /// part of the bytes, found that this was not enough, and backed off (`group/eviction/producers.rs`). Learning of
     /// the success lets them reset that backoff.
     pub fn share_success(&self, bytes: u64) {
         self.usage.for_each_watcher(|watcher| {

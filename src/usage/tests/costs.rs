@@ -1,7 +1,7 @@
 //! Tests a tracker's size, and the cost of waiting requests. `random.rs` also limits the depth of their search tree.
 
 use super::simulated::simulated_tracker;
-use super::waiting::keys::Keys;
+use super::waiting::search_keys::Keys;
 use super::waiting::treap::{Node, Treap};
 use super::*;
 use std::cell::Cell;

@@ -2,7 +2,7 @@
 //! invariants while they run, and the count at the end.
 
 use super::counter::Wakeups;
-use super::waiting::keys::{Keys, NO_NEED};
+use super::waiting::search_keys::{Keys, NO_NEED};
 use super::waiting::treap::{Node, Treap};
 use super::*;
 use crate::random::{rounds, sampled, unless_miri};

@@ -4,7 +4,7 @@ use super::simulated::{pass_time, simulated_tracker};
 use super::waiting::Outcome;
 use super::waiting::fairness::SHORTEST_STALL;
 use super::waiting::treap::Node;
-use super::waiting::{OwnRequest, Request, keys};
+use super::waiting::{OwnRequest, Request, search_keys};
 use super::*;
 use std::thread;
 
@@ -21,7 +21,7 @@ impl Sleeper {
 
     fn queued_after(milliseconds: u64, usage: &Shared<Usage>, goal: Goal) -> Sleeper {
         let request = OwnRequest::new(Request::new(usage, goal, Requester::Broker, None)).unwrap();
-        let node = Node::new(request.ticket, keys::Keys::NONE, request.share(), usage.heap()).unwrap();
+        let node = Node::new(request.ticket, search_keys::Keys::NONE, request.share(), usage.heap()).unwrap();
         usage.lock().waiters.get_or_allocate(usage.heap()).unwrap().requests.insert(node);
         pass_time(milliseconds);
         usage.run_wakeups(request.access().attempt(None).1);

@@ -21,8 +21,8 @@
 //!    there. A new asynchronous `admit` then skips the fast path, and is checked here.
 
 use super::goal::Goal;
-use super::keys::{ADMIT, OWN_ADMIT};
 use super::request::{Request, Requester};
+use super::search_keys::{ADMIT, OWN_ADMIT};
 use super::waiters::Waiters;
 use crate::sync::Ordering::Relaxed;
 use crate::usage::tracker::Usage;

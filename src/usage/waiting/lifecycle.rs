@@ -21,18 +21,18 @@
 use super::callback::call_broker;
 use super::fairness::SHORTEST_STALL;
 use super::goal::Goal;
-use super::keys::{FOR_SPACE, Keys, QUEUED};
 use super::pin::{Access, OwnRequest};
 use super::request::{Doom, Outcome, Request, Requester, Stage};
-use super::timer;
+use super::search_keys::{FOR_SPACE, Keys, QUEUED};
+use super::timer_thread;
 use super::treap::{Node, Removed};
 use super::waiters::Waiters;
 use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, OnDemand, Shared};
 use crate::sync::{self, Ordering::*};
 use crate::usage::Submitted;
-use crate::usage::charge::Charge;
 use crate::usage::counter::Wakeups;
+use crate::usage::hierarchy::Charge;
 use crate::usage::tracker::{Usage, full};
 use allocator_api2::boxed::Box;
 use allocator_api2::unsize_box;
@@ -414,7 +414,7 @@ impl Usage {
         }
         drop(locked);
         if needs_no_timer {
-            timer::unsubscribe(self);
+            timer_thread::unsubscribe(self);
         }
         self.changed.notify_all();
         if let Some(node) = node {

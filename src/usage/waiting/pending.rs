@@ -89,13 +89,13 @@ impl Pending {
     }
 
     /// Returns the outcome, or stores `waker` to be woken when there is one. If the request still waits, this also
-    /// checks at each of its levels whether the first reservation in line has stalled. The timer thread (`timer.rs`)
-    /// does not make that check itself, but wakes a waiting task so that its poll does.
+    /// checks at each of its levels whether the first reservation in line has stalled. The timer thread
+    /// (`timer_thread.rs`) does not make that check itself, but wakes a waiting task so that its poll does.
     pub(in crate::usage) fn poll(&self, waker: &std::task::Waker) -> Option<Outcome> {
         if let Some(outcome) = self.outcome().or_else(|| self.request.listen(waker)) {
             return Some(outcome);
         }
-        super::timer::on_poll(&self.request.origin);
+        super::timer_thread::on_poll(&self.request.origin);
         self.outcome()
     }
 }

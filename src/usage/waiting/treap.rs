@@ -9,7 +9,7 @@
 //! 1. The tree is a treap: a binary search tree by `ticket`, and a max-heap by `priority`.
 //! 2. A node's `merged` combines its own keys with those of all its descendants.
 
-use super::keys::Keys;
+use super::search_keys::Keys;
 use crate::error::{Error, Result};
 use crate::memory::Heap;
 use allocator_api2::boxed::Box;

@@ -17,12 +17,12 @@
 
 use super::fairness::{Decision, Facts, Fairness, Now, Timing};
 use super::goal::Goal;
-use super::keys::{
+use super::request::{Request, Requester};
+use super::search_keys::{
     ADMIT, COALESCING, FOR_SPACE, FUTURE, Keys, LOW_WATERMARK, NO_NEED, NO_PLACE, QUEUED, SLEEPER,
 };
-use super::request::{Request, Requester};
 use super::small_queues::ChildUsage;
-use super::timer::Subscription;
+use super::timer_thread::Subscription;
 use super::treap::{Node, Treap};
 use crate::memory::{Empty, Heap, Shared};
 use crate::sync::{self, Ordering::Relaxed};
@@ -62,7 +62,7 @@ pub(in crate::usage) struct Waiters {
     /// `admit` is selected here until that request is unregistered (`admit_order.rs`).
     pub awaited_admit: Option<NonZeroU64>,
     /// Whether a queued request would fit, but the bytes are set aside for the first reservation in line. The tracker
-    /// then has to check periodically whether that reservation has stalled: see `set_alarm` and `timer.rs`.
+    /// then has to check periodically whether that reservation has stalled: see `set_alarm` and `timer_thread.rs`.
     pub wants_alarm: bool,
     pub timer: Subscription,
     /// How many registered requests wait for space, at this level or another (`FOR_SPACE`). That excludes low-watermark

@@ -17,7 +17,7 @@
 use super::callback::call_broker;
 use super::lifecycle::EndResult;
 use super::listener::Listener;
-use super::timer;
+use super::timer_thread;
 use super::waiters::Plan;
 use crate::memory::Shared;
 use crate::sync::{self, MutexGuard, Ordering::*, tsan};
@@ -94,8 +94,8 @@ impl Shared<Usage> {
             locked.notifier = Some(sync::thread_number());
             if let Some(report) = report {
                 locked.listener_sequence += 1;
-                // Waiting futures may need the timer thread to detect a stall (`timer.rs`). Start it here as well as
-                // after the loop, because this loop continues for as long as other threads keep changing the
+                // Waiting futures may need the timer thread to detect a stall (`timer_thread.rs`). Start it here as
+                // well as after the loop, because this loop continues for as long as other threads keep changing the
                 // percentage.
                 self.unlock_and_start_timer(locked);
                 for_parents |= self.before_callback();
@@ -126,7 +126,7 @@ impl Shared<Usage> {
         let lacks_timer = locked.waiters.lacks_timer();
         drop(locked);
         if lacks_timer {
-            timer::subscribe(self);
+            timer_thread::subscribe(self);
         }
     }
 

@@ -5,7 +5,7 @@
 
 use super::*;
 use crate::sync::AtomicU64;
-use crate::usage::waiting::timer;
+use crate::usage::waiting::timer_thread;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -70,11 +70,11 @@ fn the_timer_keeps_no_tracker_without_futures() {
             [8, 2].map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), Waker::noop().clone()));
         let other = spawn(1, &usage, |usage| {
             usage.change(-4);
-            timer::wake_futures();
+            timer_thread::wake_futures();
         });
         drop(futures);
         other.join().unwrap();
-        assert!(!timer::wake_futures());
+        assert!(!timer_thread::wake_futures());
         usage.check(6);
     });
 }
@@ -89,7 +89,7 @@ fn the_timer_wakes_twice_as_many_futures_each_time() {
             .map(|bytes| Pending::with_waker(&usage, Goal::Reserve(bytes), task.clone().into()));
         usage.change(-4);
         for woken in [1, 3, 7] {
-            timer::wake_futures();
+            timer_thread::wake_futures();
             assert_eq!(task.0.load(SeqCst), woken);
         }
     });
@@ -105,7 +105,7 @@ fn a_future_that_was_polled_is_woken_again() {
         let ticket = usage.reserve_async(8, |_| {}).unwrap().ticket().unwrap();
         let mut future = Acquisition::start(&usage, 2, &task.clone().into());
         usage.change(-4);
-        timer::wake_futures();
+        timer_thread::wake_futures();
         let other = spawn(1, &usage, |usage| {
             usage.change(4);
             usage.tick();
@@ -114,7 +114,7 @@ fn a_future_that_was_polled_is_woken_again() {
         });
         assert!(!future.poll(&task.clone().into()));
         other.join().unwrap();
-        timer::wake_futures();
+        timer_thread::wake_futures();
         assert_eq!(task.0.load(SeqCst), 2);
         drop(future);
         usage.cancel(ticket).unwrap();
@@ -207,14 +207,14 @@ fn the_timer_stops_while_no_future_fits_and_starts_again() {
     model(2, || {
         let (usage, _futures) = waiting_futures([8, 2], &Arc::default());
         usage.change(-2);
-        assert!(timer::is_running());
+        assert!(timer_thread::is_running());
         usage.change(2);
         usage.tick();
         let other = spawn(1, &usage, |usage| usage.change(-4));
-        timer::wake_futures();
+        timer_thread::wake_futures();
         other.join().unwrap();
-        assert!(timer::is_running());
-        assert_eq!(timer::watched_trackers(), 1);
+        assert!(timer_thread::is_running());
+        assert_eq!(timer_thread::watched_trackers(), 1);
     });
 }
 
@@ -228,7 +228,7 @@ fn the_timer_watches_only_trackers_that_need_a_stall_check() {
         full.change(-2);
         full.change(2);
         full.tick();
-        assert!(timer::wake_futures());
-        assert_eq!(timer::watched_trackers(), 1);
+        assert!(timer_thread::wake_futures());
+        assert_eq!(timer_thread::watched_trackers(), 1);
     });
 }

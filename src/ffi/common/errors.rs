@@ -1,10 +1,9 @@
-//! The declarations that all parts of the C API share: status codes, the last error, the version and the allocator.
+//! The status codes, and the text of a thread's last error.
 
-use super::read_pool::QC_FETCH_IN_POOL;
 use crate::error::Error;
-use crate::memory::{Heap, HostAllocator};
+use crate::ffi::read_pool::QC_FETCH_IN_POOL;
 use std::cell::{Cell, RefCell};
-use std::ffi::{CStr, c_char, c_void};
+use std::ffi::{CStr, c_char};
 use std::io::Write;
 
 /// The result of a call.
@@ -80,7 +79,7 @@ thread_local! {
 
 /// Remembers an error for `qc_last_error`, and returns its status.
 #[cold]
-pub(super) fn fail(error: Error) -> qc_status {
+pub(crate) fn fail(error: Error) -> qc_status {
     // An exiting thread may have lost its thread-local storage. The caller then gets the status without a text.
     _ = LAST_ERROR.try_with(|last| last.set(Some(error)));
     error.into()
@@ -124,62 +123,4 @@ pub extern "C" fn qc_last_error() -> *const c_char {
         text.as_ptr().cast()
     });
     text.unwrap_or(CStr::as_ptr(c""))
-}
-
-/// Returns the version of the loaded library, as major << 16 | minor << 8 | patch. Compare it with QC_VERSION, the
-/// version that you compiled with. Any thread may call it.
-#[unsafe(no_mangle)]
-pub extern "C" fn qc_version() -> u32 {
-    const fn number(text: &str) -> u32 {
-        let (mut number, mut at) = (0, 0);
-        while at < text.len() {
-            number = number * 10 + (text.as_bytes()[at] - b'0') as u32;
-            at += 1;
-        }
-        number
-    }
-    const VERSION: u32 = number(env!("CARGO_PKG_VERSION_MAJOR")) << 16
-        | number(env!("CARGO_PKG_VERSION_MINOR")) << 8
-        | number(env!("CARGO_PKG_VERSION_PATCH"));
-    VERSION
-}
-
-/// Your allocator, for all memory that grows with use. Set both functions or neither. The library may call them on any
-/// thread.
-///
-/// alloc must return a block that is aligned to align, which can be up to 128 bytes, so malloc alone is not enough. It
-/// may also return NULL, and the call that needed the memory then fails with QC_ERR_NO_MEMORY. The functions and ctx
-/// must stay valid until the object, and everything that keeps it alive, is destroyed. They must not throw, and must
-/// not use the deduplicator, history, cursor or group that calls them.
-///
-/// To count these bytes in a tracker, use qc_usage_increase(). Do not use qc_usage_try_reserve(), which the tracker can
-/// refuse at its limit. Each refusal triggers evictions, and the failed allocation can make a read, a push or a wait
-/// fail, even a wait at a child of a queue's tracker. A tracker's allocator may count in that same tracker, but not
-/// while it holds its own lock, because counting can allocate.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct qc_allocator {
-    pub alloc: Option<unsafe extern "C" fn(ctx: *mut c_void, size: usize, align: usize) -> *mut c_void>,
-    pub free: Option<unsafe extern "C" fn(ctx: *mut c_void, block: *mut c_void, size: usize, align: usize)>,
-    pub ctx: *mut c_void,
-}
-
-impl qc_allocator {
-    /// Returns the broker's allocator, or `None` if the broker has not set one.
-    pub(super) fn broker_allocator(&self) -> Result<Option<HostAllocator>, Error> {
-        match (self.alloc, self.free) {
-            (Some(alloc), Some(free)) => Ok(Some(HostAllocator { alloc, free, ctx: self.ctx })),
-            (None, None) => Ok(None),
-            _ => Err(Error::Misuse(
-                "allocator",
-                "has only one of its two functions; set both alloc and free, or neither",
-            )),
-        }
-    }
-
-    /// Returns a heap that uses this allocator, or else the system's, and that counts the bytes it has allocated.
-    pub(super) fn heap(&self) -> Result<Heap, Error> {
-        // SAFETY: the header places the requirements of `with_host` on every `qc_allocator`.
-        self.broker_allocator()?.map_or_else(Heap::system, |allocator| unsafe { Heap::with_host(allocator) })
-    }
 }

@@ -3,7 +3,7 @@
 //! C++ uses a `qc_read_pool` without its callbacks and pages, because each of its reads has a closure and typed bodies.
 
 use super::common::qc_status;
-use super::object::{call, create, shared};
+use super::handles::{call, create, shared};
 use super::read_pool::{CThreads, Pool, qc_read_pool};
 use crate::error::Error;
 use crate::memory::{Heap, Shared};

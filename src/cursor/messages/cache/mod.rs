@@ -5,6 +5,10 @@
 //! acknowledged messages. Other evicted messages at the end of the queue move to the `Backlog`, where they use no
 //! memory.
 
+mod redelivery;
+
+pub(crate) use redelivery::Returned;
+
 use super::backlog::{Backlog, Range};
 use super::delivery_stats::{DeliveryStats, EndedDeliveries};
 use super::entries::State::{Cached, Evicted, InFlight};
@@ -15,16 +19,6 @@ use crate::cursor::not_found;
 use crate::cursor::store::{END, MESSAGE_OVERHEAD_BYTES, Message};
 use crate::error::Result;
 use crate::memory::{Heap, OnDemand};
-
-/// The result of requeuing or putting back in-flight messages.
-#[derive(Clone, Copy, Default)]
-#[must_use]
-pub(crate) struct Returned {
-    /// Whether any of the messages is now evicted instead of cached, because its body had been released.
-    pub has_evicted: bool,
-    /// The per-message overhead that is still charged for the evicted messages. The caller has to release it.
-    pub overhead_bytes: u64,
-}
 
 pub(crate) struct Cache {
     entries: OnDemand<Entries>,
@@ -176,7 +170,7 @@ impl Cache {
     }
 }
 
-/// Methods that add, deliver, requeue and remove messages.
+/// Methods that add, deliver and remove messages.
 impl Cache {
     /// Allocates room for one more entry, so that the next `push` cannot fail.
     #[inline]
@@ -237,46 +231,6 @@ impl Cache {
         self.entries.first_kept()
     }
 
-    /// Returns an in-flight message to its position in the queue, and counts a redelivery.
-    #[inline(always)]
-    pub fn requeue(&mut self, sequence: u64) -> Result<Returned> {
-        let returned = self.return_to_queue(sequence, 1)?;
-        self.ended.requeued += 1;
-        Ok(returned)
-    }
-
-    /// Returns an in-flight message to its position in the queue without counting a redelivery.
-    pub fn put_back(&mut self, sequence: u64) -> Result<Returned> {
-        let returned = self.return_to_queue(sequence, 0)?;
-        self.ended.put_back += 1;
-        Ok(returned)
-    }
-
-    pub fn requeue_all(&mut self) -> Returned {
-        let mut all = Returned::default();
-        let mut sequence = self.entries.first_from(0, InFlight);
-        while let Ok(returned) = self.requeue(sequence) {
-            all.has_evicted |= returned.has_evicted;
-            all.overhead_bytes += returned.overhead_bytes;
-            sequence = self.entries.first_from(sequence + 1, InFlight);
-        }
-        all
-    }
-
-    #[inline(always)]
-    fn return_to_queue(&mut self, sequence: u64, redeliveries: u32) -> Result<Returned> {
-        let entries = self.entries.get_mut().ok_or(not_found(sequence))?;
-        let (message, state) = entries.return_to_queue(sequence).ok_or(not_found(sequence))?;
-        message.redeliveries = message.redeliveries.saturating_add(redeliveries);
-        let bytes = u64::from(message.size_bytes);
-        self.in_flight_bytes -= bytes;
-        if state == Cached {
-            return Ok(Returned::default());
-        }
-        self.revision += 1;
-        Ok(Returned { has_evicted: true, overhead_bytes: bytes })
-    }
-
     #[inline(always)]
     pub fn acknowledge(&mut self, sequence: u64) -> Option<Message> {
         let message = self.entries.get_mut()?.remove(sequence, InFlight)?;
@@ -320,7 +274,7 @@ impl Cache {
     }
 }
 
-/// Methods that evict messages, and restore them after a reread.
+/// Methods that evict messages.
 impl Cache {
     /// Evicts a message and returns it, or returns `None` if it is not cached. The message must be committed.
     pub fn evict(&mut self, sequence: u64) -> Option<Message> {
@@ -378,17 +332,6 @@ impl Cache {
         {
             entries.truncate(start);
             ledger.note_evicted(messages, in_batch);
-        }
-    }
-
-    /// Caches evicted messages again with the bodies from `page`, preserving their redelivery counts.
-    pub fn restore(&mut self, page: &[Message]) {
-        for message in page {
-            if let Some(entries) = self.evicted_entries_mut()
-                && let Some(entry) = entries.set_state(message.sequence, Evicted, Cached)
-            {
-                *entry = Message { redeliveries: entry.redeliveries.max(message.redeliveries), ..*message };
-            }
         }
     }
 

@@ -121,8 +121,8 @@ impl Counter {
     }
 
     /// The slow path after a change of `total`. It always checks the new value against the bounds. If a reservation is
-    /// in line, it also records the time for stall detection (`pauses.rs`). Otherwise, it rebalances the counter or
-    /// refills this CPU's shard when that is due.
+    /// in line, it also records the time for stall detection (`consumer_pauses.rs`). Otherwise, it rebalances the
+    /// counter or refills this CPU's shard when that is due.
     #[inline]
     pub(in crate::usage) fn after_change(&self, total: i64, change: i64) -> Wakeups {
         if self.has_reservation_in_line() {

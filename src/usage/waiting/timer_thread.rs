@@ -19,7 +19,7 @@
 
 use super::callback::call_broker;
 use super::fairness::SHORTEST_STALL;
-use super::keys::FUTURE;
+use super::search_keys::FUTURE;
 use super::waiters::Waiters;
 use crate::memory::Shared;
 use crate::sync::process::without_signals;
