@@ -10,6 +10,8 @@ sources() { git ls-files --cached --others --exclude-standard -- "$1" | grep --i
 echo "format" && cargo fmt --all --check && rustfmt --edition 2024 --check fuzz/stomp.rs
 echo "C and C++ format" && scripts/format-cpp.sh --check
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
+# In the workspace, the features are unified, so the build without the C API needs its own check.
+echo "clippy without features" && cargo clippy --no-default-features --locked --quiet -- -D warnings
 echo "clippy for loom" &&
     RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
         cargo clippy --lib --profile test --locked --quiet -- -D warnings

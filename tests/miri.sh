@@ -2,7 +2,7 @@
 # Runs the tests that reach the crate's unsafe code under Miri, which finds undefined behaviour, data races and leaks.
 #
 # Miri does not cover the code for mmap and restartable sequences (rseq), which `cfg(miri)` disables. In src/ffi, it
-# covers only object.rs and per_message/. `make test-asan test-sanitizers` checks the code that Miri does not reach.
+# covers only handles.rs and per_message/. `make test-asan test-sanitizers` checks the code that Miri does not reach.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh

@@ -1,4 +1,6 @@
 // What paging.hpp needs from an existing broker. Implement these interfaces, or replace their calls with your own.
+// Your methods must never run a `done` callback or call Paging directly, but leave that to the event loop. Only `select`
+// may throw.
 #ifndef EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
 #define EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
 
@@ -28,6 +30,8 @@ struct Dispatcher {
     virtual void log_error(const std::string& queue, const char* text) = 0;
 };
 
+// `insert` and `erase` retry until they have committed, and then run `done`. `is_stored` is false only for a message that
+// can never be stored. `was_stored` is false only if the row was lost before the first attempt to delete it.
 struct Store {
     virtual ~Store() = default;
     virtual void insert(const std::string& queue, Sequence, Body, std::function<void(bool is_stored)> done) = 0;
@@ -37,6 +41,9 @@ struct Store {
     virtual void cancel_select(std::size_t worker) = 0;                           // runs on another thread
 };
 
+// `write` runs `done` once the kernel has taken the last byte, and may skip it if the write is discarded. `confirm` can
+// answer publishes out of order, so hold it back if your protocol answers them in order. Close a connection whose unsent
+// confirms exceed a limit, because Paging limits only deliveries.
 struct Sockets { // ignores calls for a closed connection
     virtual ~Sockets() = default;
     virtual void write(Connection, Sequence, Body, bool is_redelivered, std::function<void()> done) = 0;

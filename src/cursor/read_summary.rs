@@ -3,8 +3,8 @@
 use super::policy::reading::Outcome;
 use super::read_causes::{CauseCounts, ReadCause};
 
-/// One call can start and complete several reads. Nobody takes the summary of a bare cursor, so its counts may wrap
-/// around.
+/// One call can start and complete several reads. If a panic interrupts a call, its reads appear in the next summary.
+/// The pulls of a bare cursor never take theirs, so the counts may wrap around.
 #[must_use]
 pub(crate) struct ReadSummary {
     pub started: u32,

@@ -21,7 +21,7 @@ pub struct qc_key {
 
 /// Identifies a live message; 0 means none. Once the message is erased, calls no longer find its entry. Any other
 /// history refuses it too, except with a chance of one in 2^32. The number is reused only after the history has
-/// allocated 2^32 more blocks, which usually hold 64 to 1,024 messages each.
+/// allocated 2^32 more chunks, which usually hold 64 to 1,024 messages each.
 pub type qc_entry = u64;
 
 /// The options of qc_history_create(). Zero-initialise the struct, because 0 selects the default of each field.

@@ -1,8 +1,7 @@
 //! Weighted quotas, which divide memory by how fast each queue is consumed.
 //!
 //! Without weights, a queue whose consumer hangs would keep as much memory as one that delivers a thousand messages per
-//! second. Beside 2,000 such queues, the busy ones would get pages of a few messages, and make seven times the
-//! necessary reads.
+//! second. Beside 2,000 such queues, the busy ones would get pages of a few messages, and make many more reads.
 //!
 //! # The rule
 //! A queue's *weight* is the square root of the messages that it has recently consumed per 100 ticks, from 1 to 255.

@@ -25,7 +25,7 @@ impl History {
     /// ```
     ///
     /// # Errors
-    /// [`Error::NoMemory`]. Some records may have been restored; the call can be repeated.
+    /// [`Error::NoMemory`](crate::Error::NoMemory). Some records may have been restored; the call can be repeated.
     pub fn restore(&mut self, records: &[Record], old_now: i64, now: i64) -> Result<()> {
         self.restore_from(
             records,

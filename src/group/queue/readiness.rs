@@ -8,7 +8,6 @@ use crate::cursor::Store;
 use crate::group::timer::TWO_TICKS;
 use crate::group::timer::{Reminder, Timer};
 use crate::group::wake_up::{Event, Inbox};
-use std::num::NonZeroU64;
 
 /// When the group itself has to post the queue as ready.
 #[derive(Clone, Copy, PartialEq, Default)]
@@ -26,9 +25,9 @@ pub struct Readiness {
     report: Report,
     /// The group itself has posted a ready event for the queue, and has not handled it yet.
     is_posted: bool,
-    /// Set if `next_ready` has returned the queue with memory reserved for a pull that has not followed yet. The
-    /// consumers may have lost their credit, in which case no pull follows, so the memory is released at this tick.
-    grant_expires_at: Option<NonZeroU64>,
+    /// The low bits of the tick at which `next_ready` returned the queue with memory reserved for a pull, until that pull
+    /// follows. The consumers may have lost their credit, in which case it never does, so the grant expires.
+    grant_handed_out_at: Option<u16>,
 }
 
 impl<S: Store> Queue<S> {
@@ -60,19 +59,19 @@ impl<S: Store> Queue<S> {
     pub fn note_handed_out(&mut self, timer: &mut Timer) {
         self.readiness.is_posted = false;
         if self.cursor.has_unused_grant() {
-            self.readiness.grant_expires_at = NonZeroU64::new(timer.now() + TWO_TICKS);
+            self.readiness.grant_handed_out_at = Some(timer.now() as u16);
             timer.remind(Reminder::UnusedGrant, self.id.slot());
         }
     }
 
     #[inline(always)]
     pub fn note_successful_pull(&mut self, messages: usize) {
-        self.readiness.grant_expires_at = None;
+        self.readiness.grant_handed_out_at = None;
         self.readiness.report = if messages > 0 { Report::WhenNotEmpty } else { Report::NotDue };
     }
 
     pub fn note_failed_pull(&mut self, timer: &mut Timer) {
-        self.readiness.grant_expires_at = None;
+        self.readiness.grant_handed_out_at = None;
         self.readiness.report = Report::AfterFailure;
         timer.remind(Reminder::FailedPull, self.id.slot());
     }
@@ -87,9 +86,9 @@ impl<S: Store> Queue<S> {
 
     /// Handles [`Reminder::UnusedGrant`], unless a pull or a departure has made it obsolete.
     pub fn expire_unused_grant(&mut self, timer: &mut Timer) {
-        let Some(expiry) = self.readiness.grant_expires_at else { return };
-        if expiry.get() <= timer.now() {
-            self.readiness.grant_expires_at = None;
+        let Some(tick) = self.readiness.grant_handed_out_at else { return };
+        if u64::from((timer.now() as u16).wrapping_sub(tick)) >= TWO_TICKS {
+            self.readiness.grant_handed_out_at = None;
             self.cursor.release_unused_grant();
         } else {
             timer.remind(Reminder::UnusedGrant, self.id.slot());
@@ -99,13 +98,13 @@ impl<S: Store> Queue<S> {
     /// Checks invariant 2 of `group/mod.rs`, and the part of invariant 5 that concerns grants.
     pub fn check_readiness(&self, inbox: &Inbox, has_reminder: impl Fn(Reminder) -> bool) {
         let slot = self.id.slot();
-        let Readiness { report, is_posted, grant_expires_at } = self.readiness;
+        let Readiness { report, is_posted, grant_handed_out_at } = self.readiness;
         match report {
             Report::NotDue => {}
             Report::WhenNotEmpty => assert!(!self.has_undelivered(), "a ready queue is not posted"),
             Report::AfterFailure => assert!(has_reminder(Reminder::FailedPull), "a failed pull is forgotten"),
         }
         assert!(!is_posted || inbox.has_ready(slot), "a ready event is lost");
-        assert!(grant_expires_at.is_none() || has_reminder(Reminder::UnusedGrant), "a grant is forgotten");
+        assert!(grant_handed_out_at.is_none() || has_reminder(Reminder::UnusedGrant), "a grant is forgotten");
     }
 }
