@@ -7,8 +7,11 @@ use super::accounting::waiter::Memory;
 use super::messages::backlog::Range;
 use super::missing_messages::ledger::{ReadKind, Unread};
 use super::page_validation::check_page;
-use super::policy::reading::{self, Bound, Need, Outcome, PageFacts};
+use super::policy::borrowing::unpaid_messages;
+use super::policy::failed_reads::Outcome;
+use super::policy::page_size::{Bound, PageFacts};
 use super::policy::{Demand, Wait, caching};
+use super::policy::{Need, own_limit, page_size};
 use super::read_causes::diagnosis::{Arrival, FullPage, ReadBounds};
 use super::read_limit::QueuedRead;
 use super::read_state::Read;
@@ -106,7 +109,7 @@ impl<S: Store> Cursor<S> {
             // Later messages must not keep the memory that the next ones need. On the turn of a queued read, consumers
             // may have returned the next ones.
             Memory::Requested(_) if need.can_evict && !self.has_next() => {
-                let bytes = reading::bytes_to_evict(
+                let bytes = page_size::bytes_to_evict(
                     self.quota_bytes,
                     self.read_state.largest_bytes(),
                     range.max_messages,
@@ -119,7 +122,7 @@ impl<S: Store> Cursor<S> {
         Ok(Step::Made)
     }
 
-    /// Chooses the size of a page, reserves its bytes, and asks the store. `policy/reading.rs` lists all that bounds
+    /// Chooses the size of a page, reserves its bytes, and asks the store. `policy/page_size.rs` lists all that bounds
     /// that size.
     fn start_read(&mut self, range: Range, credit: usize, need: &Need) -> Result<()> {
         let usage = self.account.usage();
@@ -129,12 +132,12 @@ impl<S: Store> Cursor<S> {
             range_max_messages: range.max_messages,
             max_retry_messages: self.read_state.max_retry_messages(),
             largest_bytes: self.read_state.largest_bytes(),
-            queue_free_bytes: reading::queue_free_bytes(usage.used(), usage.limit(), need.can_free_bytes()),
+            queue_free_bytes: own_limit::queue_free_bytes(usage.used(), usage.limit(), need.can_free_bytes()),
             is_in_group: self.account.is_in_group(),
             quota_bytes: self.quota_bytes,
         };
         let are_parents_below = |percent| self.account.parents().all(|(usage, _)| usage.is_below(percent));
-        let plan = reading::plan_page(&self.options, &facts, are_parents_below);
+        let plan = page_size::plan_page(&self.options, &facts, are_parents_below);
 
         let reserved_before = self.account.reserved();
         let queue = Demand { wanted_bytes: plan.wanted_bytes, ..need.queue };
@@ -314,7 +317,7 @@ impl<S: Store> Cursor<S> {
         let paid_for = if payment.is_ok() {
             &messages[..]
         } else {
-            &messages[..reading::unpaid_messages(&need, is_next_message)]
+            &messages[..unpaid_messages(&need, is_next_message)]
         };
         let fit = borrowing::charge_page(&mut self.account, &need, paid_for);
 

@@ -7,7 +7,8 @@
 use super::call::Notify;
 use super::messages::backlog::Range;
 use super::policy::borrowing;
-use super::policy::reading::{self, Bound};
+use super::policy::own_limit;
+use super::policy::page_size::Bound;
 use super::read::NextRange;
 use super::{Cursor, Message, ReadCause, ReadSummary, Store};
 use crate::usage::Source;
@@ -58,7 +59,7 @@ impl<S: Store> Cursor<S> {
         self.call(Notify::IfReady, |cursor| {
             let usage = cursor.account.usage();
             let is_reserved = usage.is_below(cursor.fill.full_from_percent(&cursor.options))
-                && page.bytes <= reading::queue_free_bytes(usage.used(), usage.limit(), true)
+                && page.bytes <= own_limit::queue_free_bytes(usage.used(), usage.limit(), true)
                 && cursor.account.try_reserve(Source::Free, borrowing::free_page_goal(page.bytes));
             if !is_reserved {
                 return;

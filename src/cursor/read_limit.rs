@@ -42,7 +42,7 @@ impl<S: Store> Cursor<S> {
         self.read_state.queued == QueuedRead::InLine
     }
 
-    /// Sets whether the queue returns to whole pages as soon as a store outage is over (`reading::ends_outage`).
+    /// Sets whether the queue returns to whole pages as soon as a store outage is over (`failed_reads::ends_outage`).
     #[inline]
     pub(crate) fn set_detects_outages(&mut self, detects_outages: bool) {
         self.read_state.detects_outages = detects_outages;

@@ -6,8 +6,8 @@
 
 use super::messages::backlog::Position;
 use super::missing_messages::ledger::ReadKind;
-use super::policy::reading::{self, LastRead, Outcome};
-use super::policy::thresholds::MAX_REMOVED_DURING_READ;
+use super::policy::failed_reads;
+use super::policy::failed_reads::{LastRead, Outcome};
 use super::read_causes::ReadCause;
 use super::read_causes::diagnosis::ReadBounds;
 use super::read_limit::{QueuedRead, ReadGate};
@@ -18,6 +18,10 @@ use crate::memory::{Empty, Heap, OnDemand, reserve};
 use allocator_api2::vec::Vec;
 use std::mem::replace;
 use std::num::NonZeroU64;
+
+/// A read in progress records up to this many removals from its range, which can be far longer than a page. With more
+/// removals, it is cheaper to discard the page and read again.
+const MAX_REMOVED_DURING_READ: usize = 1 << 16;
 
 /// One store read: the requested range and bounds, and the messages deleted from that range since the read began.
 pub(super) struct Read {
@@ -336,10 +340,11 @@ impl ReadState {
             Outcome::Loaded { messages } => self.totals.loaded += messages as u64,
             Outcome::Failed { .. } => self.totals.failed_reads += 1,
         }
-        let max_retry_messages = if self.detects_outages && reading::ends_outage(self.last_read, outcome) {
+        let max_retry_messages = if self.detects_outages && failed_reads::ends_outage(self.last_read, outcome)
+        {
             usize::MAX
         } else {
-            reading::next_max_retry_messages(self.max_retry_messages(), outcome)
+            failed_reads::next_max_retry_messages(self.max_retry_messages(), outcome)
         };
         self.max_retry_messages = max_retry_messages.try_into().unwrap_or(u32::MAX);
         self.last_read = outcome.into();

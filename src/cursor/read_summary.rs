@@ -1,6 +1,6 @@
 //! What the store reads of one call have done, which the cursor returns to its group.
 
-use super::policy::reading::Outcome;
+use super::policy::failed_reads::Outcome;
 use super::read_causes::{CauseCounts, ReadCause};
 
 /// One call can start and complete several reads. If a panic interrupts a call, its reads appear in the next summary.

@@ -10,7 +10,7 @@ use super::{Group, quotas};
 use crate::cursor::{ReadSummary, Store};
 
 impl<S: Store> Group<S> {
-    /// Evicts to make room for a page, and limits the page by the queue's quota. `cursor/policy/reading.rs` lists the
+    /// Evicts to make room for a page, and limits the page by the queue's quota. `cursor/policy/page_size.rs` lists the
     /// other limits.
     #[inline(never)]
     pub(super) fn size_page(&mut self, slot: Slot, credit: usize) {

@@ -2,7 +2,7 @@
 
 use super::workers::Workers;
 use crate::memory::{Heap, Shared};
-use crate::sync::process::without_signals;
+use crate::sync::signals::without_signals;
 use crate::sync::{Mutex, lock};
 use std::cell::Cell;
 use std::thread::{Builder, JoinHandle};

@@ -22,7 +22,7 @@ use super::schedule::{MAX_STRIKES, ReaderId, Request, Schedule};
 use crate::error::Error;
 use crate::group::Inbox;
 use crate::memory::Shared;
-use crate::sync::process::forks;
+use crate::sync::fork::forks;
 use crate::sync::{Condvar, Instant, Mutex, MutexGuard, lock, now, wait};
 use crate::usage::call_broker;
 use std::collections::VecDeque;

@@ -9,7 +9,7 @@
 //! | `linux.rs`, `portable.rs` | The system's CPU numbers and coarse clock |
 //! | `membarrier.rs` | The asymmetric fence that lets a counter have an owner |
 //! | `tsan.rs` | Annotations for a broker that is built with ThreadSanitizer |
-//! | `process.rs` | Signal masks for the library's threads, and detecting forks |
+//! | `signals.rs`, `fork.rs` | Signal masks for the library's threads, and detecting forks |
 //! | `address_set.rs` | A record of the objects that a thread's unfinished calls are using |
 #![allow(clippy::disallowed_types, reason = "all other files take them from here")]
 #![allow(dead_code, reason = "each build uses a part")]
@@ -21,9 +21,10 @@ pub(crate) use std::time::Instant;
 mod address_set;
 #[cfg(not(loom))]
 mod cpu;
+pub(crate) mod fork;
 #[cfg(not(loom))]
 mod membarrier;
-pub(crate) mod process;
+pub(crate) mod signals;
 #[cfg(not(loom))]
 #[cfg_attr(any(portable, miri), path = "portable.rs")]
 #[cfg_attr(not(any(portable, miri)), path = "linux.rs")]

@@ -9,11 +9,13 @@
 //! that fails leaves no bytes counted.
 
 use super::amount;
+use super::below;
 use super::tracker::Usage;
 use super::waiting::Goal;
 use crate::error::{Error, Result};
 use crate::memory::Shared;
 use crate::sync::Ordering::Relaxed;
+use crate::sync::tsan;
 use std::time::Duration;
 
 /// An admission rule, given as the constructor of its goal: `Goal::Reserve` or `Goal::Admit`.
@@ -178,6 +180,47 @@ impl Shared<Usage> {
         callback: impl Fn(Result<()>) + Send + Sync + 'static,
     ) -> Result<Submitted> {
         self.count_or_call_back(Goal::Reserve, bytes, callback)
+    }
+
+    /// Waits until no level is full, without reserving anything. Prefer [`admit`](Self::admit), which counts the bytes
+    /// in the same step.
+    pub fn wait_for_space(&self, timeout: Option<Duration>) -> Result<()> {
+        let result = if self.is_full() { self.wait(Goal::Admit(0), timeout) } else { Ok(()) };
+        self.counters().for_each(tsan::acquire);
+        result
+    }
+
+    /// Requests a low-watermark notification: `callback` runs once, when this tracker's usage is below a percentage of
+    /// its own limit, regardless of its parents. Returns [`Submitted::Waiting`] with a ticket for `cancel`, or
+    /// [`Submitted::Done`] if the usage is already below that percentage, in which case the callback never runs.
+    ///
+    /// A group's caches, sent bodies and reads cannot keep it waiting: about every 300 ticks, the group completes the
+    /// request if the usage would be below the percentage without them. The callback can therefore run above the
+    /// percentage, so resume your producers without checking the usage again.
+    pub fn notify_below(
+        &self,
+        percent: i32,
+        callback: impl Fn(Result<()>) + Send + Sync + 'static,
+    ) -> Result<Submitted> {
+        self.call_back(below(percent)?, callback, drop)
+    }
+
+    /// Checks whether the first reservation in line has stalled, at this tracker and all parents. Requests with a
+    /// callback depend on this call, because the library has no timer thread for them.
+    ///
+    /// Call it every 10 to 100 ms, and keep doing so once you have begun. The tracker then sets bytes aside for a
+    /// request of any size, and offers them to other requests if consumers stop releasing memory. A tick also releases
+    /// the reserved bytes that pulls no longer need, anywhere below the same root.
+    pub fn tick(&self) {
+        // `tick_level` returns whether the parents' wake-ups have to run. This loop runs them next anyway.
+        self.path().for_each(|level| _ = level.tick_level());
+        self.tick_pools();
+    }
+
+    /// Cancels a waiting request, so that its callback never runs. If the callback has already started, this returns
+    /// [`Error::NotFound`], after waiting for the callback to return unless it is called from inside that callback.
+    pub fn cancel(&self, ticket: u64) -> Result<()> {
+        self.cancel_request(ticket)
     }
 
     #[inline(always)]

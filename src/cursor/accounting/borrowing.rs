@@ -63,10 +63,11 @@
 use super::account::Account;
 use super::window_shrinking;
 use crate::cursor::consumers::Consumers;
+use crate::cursor::policy::borrowing::FREE_END_PERCENT;
 use crate::cursor::policy::borrowing::{self as policy, PageRoom, PoolGoal, PoolUsage, Shortfall};
-use crate::cursor::policy::reading::{self, Fit, Need};
-use crate::cursor::policy::thresholds::FREE_END_PERCENT;
+use crate::cursor::policy::own_limit::Fit;
 use crate::cursor::policy::{Demand, Parent};
+use crate::cursor::policy::{Need, own_limit};
 use crate::cursor::store::Message;
 use crate::error::Result;
 use crate::usage::{Goal, PerSource, ReservedBytes, Source, full};
@@ -215,7 +216,7 @@ pub(crate) fn reserve_rest(account: &mut Account, need: &Need, page: &[Message])
 pub(crate) fn charge_page(account: &mut Account, need: &Need, page: &[Message]) -> Fit {
     loop {
         let (used, limit) = (account.usage().used(), account.usage().limit());
-        let fit = reading::fit_page(page, used, limit, need.can_free_bytes());
+        let fit = own_limit::fit_page(page, used, limit, need.can_free_bytes());
         // Skip the limit check if there are no bytes to charge, no limit, or `fit_page` lets the page exceed the limit.
         if fit.bytes == 0 || used + fit.bytes > limit {
             account.charge_reserved(fit.bytes);

@@ -4,8 +4,12 @@
 //! next tick if another queue needs the pool. Pages then grow back gradually, as in TCP's slow start, because a slow
 //! consumer would otherwise keep reading large pages only to have them evicted.
 
+use crate::cursor::policy::borrowing::FIFO_HALF_DIVISOR;
 use crate::cursor::policy::borrowing::PoolUsage;
-use crate::cursor::policy::thresholds::{FIFO_HALF_DIVISOR, LENT_PAGE_GROWTH_FACTOR};
+
+/// After lent shares were reclaimed, a queue restarts from its own share, and each page grows by at most this factor.
+/// Otherwise a slow consumer would read a whole page per message, and have the rest evicted.
+const LENT_PAGE_GROWTH_FACTOR: u64 = 2;
 
 pub(crate) struct LentShares {
     /// Whether the cache may hold bytes that the queue could borrow only because other queues lent their shares.

@@ -7,7 +7,8 @@
 use super::account::Account;
 use super::borrowing::{self, Attempt, Goals};
 use crate::cursor::policy::borrowing::surplus_before_wait;
-use crate::cursor::policy::reading::{self, Fill, Need, Start};
+use crate::cursor::policy::own_limit::{Fill, Start};
+use crate::cursor::policy::{Need, own_limit};
 use crate::cursor::policy::{Options, Wait};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
@@ -183,7 +184,7 @@ impl Waiter {
         let usage = account.usage();
         let start;
         (start, *fill) =
-            reading::may_start(options, need, *fill, usage.limit(), |percent| usage.is_below(percent));
+            own_limit::may_start(options, need, *fill, usage.limit(), |percent| usage.is_below(percent));
         let (wait, goals) = match start {
             Start::WhenBelow { percent } => {
                 (Wait::Memory, Goals { free: Some(Goal::Below(percent as i32)), pool: None, turn: None })

@@ -18,7 +18,7 @@
 pub(super) mod ledger;
 
 use super::call::Notify;
-use super::policy::reading::Outcome;
+use super::policy::failed_reads::Outcome;
 use super::read_state::Read;
 use super::store::{END, Message, Store};
 use super::{Cursor, ReadCause, ReadSummary};

@@ -5,14 +5,60 @@
 //! it leaves enough for the others. `cursor/accounting/borrowing.rs` applies these rules, and has an example and the
 //! argument for progress.
 
-use super::reading::Need;
-use super::thresholds::{
-    FIFO_HALF_DIVISOR, FREE_END_PERCENT, FREE_START_PERCENT, HARD_LIMIT_PAGE_DIVISOR, KEEPING_UP_DIVISOR,
-    KEPT_POOL_PERCENT, KEPT_SHARE_DIVISOR, MIN_CONCURRENT_READS, MIN_READ_CAP_DIVISOR, OUT_OF_TURN_DIVISOR,
-    QUEUES_PER_CONCURRENT_READ, WORTHWHILE_READ_DIVISOR,
-};
+use super::Need;
+use super::caching::KEEPING_UP_DIVISOR;
 use super::{Demand, Parent, bytes_below, percent_to_fit};
 use crate::usage::{Goal, ReservedBytes};
+
+/// Below this parent usage, a queue may use free bytes to start a read, or to cache a new message for its consumers. A
+/// page may then extend to [`FREE_END_PERCENT`]. Without that gap, single acknowledgements would trigger short pages.
+pub const FREE_START_PERCENT: u32 = 94;
+
+/// Pages may use a parent's free bytes up to this usage, unless a message is too large for the FIFO half. The rest of
+/// the limit is for producers, and for consumers that reserve memory before they acknowledge.
+pub const FREE_END_PERCENT: u32 = 95;
+
+/// A read is worthwhile if it has at least this fraction of the bytes in flight. Otherwise each acknowledgement at a
+/// full parent would trigger a read of one message.
+const WORTHWHILE_READ_DIVISOR: u64 = 8;
+
+/// Caps the smallest worthwhile read, and the bytes reserved for a message of unknown size, at this fraction of a
+/// parent's limit. The cap equals the gap from [`FREE_START_PERCENT`] to [`FREE_END_PERCENT`], so that many bytes fit
+/// whenever a read may start. A queue with a hard limit reserves more if all of its recent messages were larger.
+const MIN_READ_CAP_DIVISOR: u64 = 100;
+
+/// The reserve pool is this fraction of a parent's limit, on top of that limit. It bounds what cursors add to a full
+/// broker, apart from overdrafts.
+/// The trackers enforce the size of the pool and of its FIFO half, so `usage` defines both values.
+pub const POOL_DIVISOR: u64 = crate::usage::POOL_DIVISOR;
+
+/// The FIFO half is this fraction of the pool. The other half keeps queues with small needs running, even while a
+/// stalled consumer holds the whole FIFO half.
+pub const FIFO_HALF_DIVISOR: u64 = crate::usage::FIFO_HALF_DIVISOR;
+
+/// A queue may borrow out of turn only if enough of the pool is unused for every queue to borrow this fraction of what
+/// the asking queue has in flight. A fixed part of a fair share would not work: shares shrink when queues are added, so
+/// the first few queues could take everything.
+const OUT_OF_TURN_DIVISOR: u64 = 2;
+
+/// To size a page that is borrowed out of turn, the unused pool is divided among the expected concurrent reads: one per
+/// this many queues. Pages therefore shrink as the pool runs out.
+const QUEUES_PER_CONCURRENT_READ: u64 = 2;
+
+/// The unused pool is divided among at least this many reads, so that no page borrowed out of turn exhausts the pool.
+const MIN_CONCURRENT_READS: u64 = 2;
+
+/// With a hard limit, each read reserves a page in case its first message is large. Those reservations can fill the
+/// pool and make all borrowed pages tiny, so a page may use this fraction of its own reservation, up to a fair share.
+const HARD_LIMIT_PAGE_DIVISOR: u64 = 8;
+
+/// When its consumers have left, a queue keeps borrowed messages up to this fraction of a fair share. Consumers that
+/// fetch one message at a time would otherwise cause a read for each.
+const KEPT_SHARE_DIVISOR: u64 = 2;
+
+/// The borrowed bytes that a queue keeps after its consumers leave, plus all that other queues have borrowed out of
+/// turn, stay within this percentage of the pool. Even with a full FIFO half, a tenth of the pool remains for reads.
+const KEPT_POOL_PERCENT: u32 = 40;
 
 /// The reserve pool of one parent.
 #[derive(Clone, Copy, Debug)]
@@ -250,4 +296,10 @@ pub fn pool_bytes_left_to_keep(pool: PoolUsage, own_out_of_turn: u64) -> u64 {
 pub fn may_borrow_to_cache(parent: Parent, queue: &Demand) -> bool {
     let keeps_up = queue.cached_bytes + queue.message_bytes <= parent.fair_share() / KEEPING_UP_DIVISOR;
     keeps_up && queue.message_bytes <= queue.page_bytes
+}
+
+/// Returns how many messages a queue accepts, as an overdraft, from a page whose memory it could not reserve at the
+/// parents. `is_next` means that the page begins with the next message to be delivered.
+pub fn unpaid_messages(need: &Need, is_next: bool) -> usize {
+    if is_next && need.may_overdraw() { 1 } else { 0 }
 }

@@ -10,12 +10,35 @@
 //! 3. With `push_reserved` only: [is the message cached](may_exceed_thresholds) although the answer to 1 or 2 is no? If
 //!    its write is uncommitted, this is decided again at the commit.
 
-use super::reading::Fill;
-use super::thresholds::{
-    CACHE_ANY_PERCENT, FREE_START_PERCENT, KEEPING_UP_DIVISOR, MAX_BACKLOG_RANGES,
-    MESSAGES_PER_UNCOMMITTED_WRITE, POOL_DIVISOR, TAIL_MESSAGES_PER_WRITE,
-};
+use super::borrowing::{FREE_START_PERCENT, POOL_DIVISOR};
+use super::own_limit::Fill;
 use super::{Demand, Options, Parent, bytes_below};
+
+/// Any queue may cache new messages below this parent usage. The rest is for queues whose consumers will soon free it.
+const CACHE_ANY_PERCENT: u32 = 70;
+
+/// `push_reserved` caches a message below this parent usage if consumers are less than a page or a fair share behind.
+pub const RESERVED_BEHIND_PERCENT: u32 = 90;
+
+/// `push_reserved` caches a message below this parent usage if the queue has consumers, and its cache holds at most
+/// half of a fair share. The value may exceed `FREE_END_PERCENT`, because the producer has already reserved the
+/// bytes.
+pub const RESERVED_KEEPING_UP_PERCENT: u32 = 98;
+
+/// Consumers count as keeping up while the cache holds at most this fraction of a fair share. They would read so small
+/// a cache back at once, so it stays in memory at any usage. All such caches together fit into half of the pool.
+pub const KEEPING_UP_DIVISOR: u64 = 2;
+
+/// No message is cached behind a backlog of more than this many sequence ranges, because each costs a separate read.
+const MAX_BACKLOG_RANGES: usize = 64;
+
+/// With `push_reserved`, a message is cached beyond the thresholds only while the queue has at most this many
+/// undelivered messages per uncommitted write. That shows that consumers are waiting for commits, and are not behind.
+const MESSAGES_PER_UNCOMMITTED_WRITE: u64 = 2;
+
+/// Writes commit in any order, so a queue counts as caught up with a page of unread messages plus this many per
+/// uncommitted write. With more, its reads return enough messages even though each stops at an uncommitted write.
+const TAIL_MESSAGES_PER_WRITE: u64 = 16;
 
 /// Whether the trackers count a new message already.
 #[derive(Clone, Copy, PartialEq, Debug)]

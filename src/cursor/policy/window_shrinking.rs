@@ -33,8 +33,12 @@
 //! - Windows do not shrink at a queue's own limit, or with bare cursors, so a reservation starves unless it fits beside
 //!   them. Reduce the prefetch, or move a queue's limit to a tenant's tracker.
 
+use super::borrowing::FREE_END_PERCENT;
 use super::bytes_below;
-use super::thresholds::{FREE_END_PERCENT, REPAYMENT_DIVISOR};
+
+/// While prefetch windows shrink for a large request, this fraction of each acknowledged message still repays the pool.
+/// Otherwise a queue that `push_reserved` keeps refilling would never release its part of the FIFO half.
+const REPAYMENT_DIVISOR: u64 = 8;
 
 /// Whether a request exceeds the 5 % of the limit that pages leave to producers. If prefetch windows shrank for smaller
 /// requests too, producers that outrun the disk would force all queues to borrow, and double their reads.

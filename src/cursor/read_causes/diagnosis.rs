@@ -1,7 +1,7 @@
 //! Finds the [`ReadCause`] of each completed read. It only feeds statistics, and no paging decision depends on it.
 //!
 //! A store gets three bounds: a range, a number of messages and a number of bytes. The code that chooses a bound also
-//! returns its cause (`reading::Bound`), so this file knows nothing of the policy. It only determines which of the
+//! returns its cause (`page_size::Bound`), so this file knows nothing of the policy. It only determines which of the
 //! three the page has reached.
 //!
 //! # Pages that reach no bound
@@ -19,7 +19,7 @@
 //! reason.
 
 use crate::cursor::messages::backlog::Backlog;
-use crate::cursor::policy::reading::Bound;
+use crate::cursor::policy::page_size::Bound;
 use crate::cursor::{Message, ReadCause};
 
 /// The limits on a read's range, messages and bytes, each with the cause to report if the page reaches it.

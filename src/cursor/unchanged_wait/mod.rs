@@ -17,7 +17,8 @@ mod loom_models;
 
 use super::accounting::window_shrinking;
 use super::policy::borrowing;
-use super::policy::reading::{self, Start};
+use super::policy::own_limit;
+use super::policy::own_limit::Start;
 use super::{Cursor, Store, Wait};
 use crate::usage::Source;
 
@@ -60,6 +61,6 @@ impl<S: Store> Cursor<S> {
     pub(super) fn does_own_limit_allow_read(&self) -> bool {
         let usage = self.account.usage();
         let is_below = |percent| usage.is_below(percent);
-        reading::may_start(&self.options, &self.need(), self.fill, usage.limit(), is_below).0 == Start::Now
+        own_limit::may_start(&self.options, &self.need(), self.fill, usage.limit(), is_below).0 == Start::Now
     }
 }

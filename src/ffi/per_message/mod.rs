@@ -12,7 +12,7 @@ mod tests;
 
 use super::common::{fail, qc_status};
 use super::usage::{arguments, qc_usage};
-use super::usage_pointer::{call_usage, tracker};
+use super::usage_handle::{call_usage, tracker};
 use crate::error::Error;
 use crate::memory::Shared;
 use crate::usage::{Changed, Next, SlowPath, Usage};

@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::ffi::usage::*;
-use crate::ffi::usage_pointer::into_pointer;
+use crate::ffi::usage_handle::into_pointer;
 use crate::memory::Heap;
 use crate::random::{Random, rounds, sampled, unless_miri};
 use crate::sync::{AtomicI64, AtomicPtr, Ordering::*, SIMULATED_CPU};

@@ -3,7 +3,7 @@
 //! The window is the least that a quota allows a queue to cache, so it must not outlast the consumers' interest. It is
 //! reset until the next pull when the consumers leave and are not expected to poll again, when a body is released while
 //! no pull waits, when the queue becomes idle with an unused read-ahead, and when its credit expires
-//! (`reclaim/mod.rs`).
+//! (`reclaim/unused_credit.rs`).
 
 use super::Queue;
 use crate::cursor::Store;

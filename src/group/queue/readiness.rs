@@ -25,8 +25,8 @@ pub struct Readiness {
     report: Report,
     /// The group itself has posted a ready event for the queue, and has not handled it yet.
     is_posted: bool,
-    /// The low bits of the tick at which `next_ready` returned the queue with memory reserved for a pull, until that pull
-    /// follows. The consumers may have lost their credit, in which case it never does, so the grant expires.
+    /// The low bits of the tick at which `next_ready` returned the queue with memory reserved for a pull, until that
+    /// pull follows. The consumers may have lost their credit, in which case it never does, so the grant expires.
     grant_handed_out_at: Option<u16>,
 }
 

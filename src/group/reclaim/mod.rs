@@ -9,24 +9,20 @@
 //! A sweep also releases them below the reclaim percentage, if a reservation still waits after the evictions.
 //! `allowance.rs` makes the one exception, in which `sent` leaves a release to the sweep.
 //!
-//! **Credit.** An idle queue loses its prefetch window if the broker could have pulled but has not. A queue that is
-//! still waiting for messages, a read or memory may have healthy consumers, so it keeps its window until `next_ready`
-//! has returned it and no pull has followed.
+//! **Credit.** `unused_credit.rs` takes that protection from an idle queue.
 //!
 //! # Invariants
 //! 1. Who frees a body never depends on whether it was released, or a mistake would show only under memory pressure.
 //!    Every call that ends a sent delivery either returns the body if there is one, leaves it with the group, or fails.
 //! 2. Every queue with a kept body is in the sweep's list. Debug builds check this in `call.rs`.
-//! 3. An idle queue has a prefetch window only while `next_ready` has yet to return it, or its reminder is running.
-//!    That cannot be checked, because another thread may be about to post the queue as ready.
 
 pub(super) mod allowance;
+mod unused_credit;
 
 use super::call::Evictions;
 use super::eviction::order::Rank;
 use super::lists::{Lists, Slot};
 use super::queue::Queue;
-use super::wake_up::Inbox;
 use super::{Group, QueueId};
 use crate::cursor::Store;
 use crate::error::{Error, Result};
@@ -333,14 +329,5 @@ impl<S: Store> Queue<S> {
             count += 1;
         }
         count
-    }
-
-    /// Resets the prefetch window of an idle queue, unless the broker is still waiting for the queue to become ready.
-    pub(super) fn expire_unused_credit(&mut self, inbox: &Inbox) {
-        // Another thread ends a wait just before it posts the queue. If this check falls in between, the window is only
-        // missing until the pull that follows.
-        if self.is_idle && self.consumers.are_present() && !self.will_be_ready(inbox) {
-            self.forget_window();
-        }
     }
 }

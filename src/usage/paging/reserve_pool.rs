@@ -32,7 +32,7 @@ use crate::usage::waiting::Goal;
 use crate::usage::waiting::search_keys::QUEUED;
 use std::ops::{Index, IndexMut};
 
-/// The size of the reserve pool is the limit divided by this number. `cursor/policy/thresholds.rs` has the reasons.
+/// The size of the reserve pool is the limit divided by this number. `cursor/policy/borrowing.rs` has the reasons.
 pub(crate) const POOL_DIVISOR: u64 = 10;
 /// The size of the FIFO half is the reserve pool divided by this number.
 pub(crate) const FIFO_HALF_DIVISOR: u64 = 2;

@@ -291,6 +291,6 @@ fn wakeups_allocate_shards_only_after_contention() {
     for is_contended in [false, true] {
         usage.counter.is_contended.store(is_contended, Relaxed);
         usage.run_wakeups(Wakeups::Needed);
-        assert_eq!(heap.bytes() > without_shards, is_contended && !tsan::is_active());
+        assert_eq!(heap.bytes() > without_shards, is_contended && !crate::sync::tsan::is_active());
     }
 }

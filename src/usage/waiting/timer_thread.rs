@@ -22,7 +22,7 @@ use super::fairness::SHORTEST_STALL;
 use super::search_keys::FUTURE;
 use super::waiters::Waiters;
 use crate::memory::Shared;
-use crate::sync::process::without_signals;
+use crate::sync::signals::without_signals;
 use crate::sync::{Mutex, lock};
 use crate::usage::counter::Wakeups;
 use crate::usage::tracker::Usage;

@@ -3,7 +3,9 @@
 use super::*;
 use crate::Heap;
 use crate::cursor::messages::backlog::Position;
-use crate::cursor::policy::reading::*;
+use crate::cursor::policy::failed_reads::*;
+use crate::cursor::policy::own_limit::*;
+use crate::cursor::policy::page_size::*;
 use crate::cursor::read_causes::diagnosis::ReadBounds;
 use crate::cursor::read_state::{Read, ReadState};
 use crate::cursor::{Fetch, Message};

@@ -1,6 +1,4 @@
-//! Keeps the library's threads from receiving the broker's signals, and detects forks.
-
-use super::{Ordering::Relaxed, Tally};
+//! Keeps the library's threads from receiving the broker's signals.
 
 /// The threads that `spawn` starts inherit a mask that blocks the asynchronous signals, so they can never receive one
 /// that the broker expects in `sigwait`, a `signalfd` or an interrupted `poll`.
@@ -25,20 +23,4 @@ pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
 #[cfg(not(all(unix, not(miri))))]
 pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
     spawn()
-}
-
-/// Counts the forks that have led to this process since the first call. Unlike a process ID, the count needs no system
-/// call, and differs from the parent's even in a new PID namespace.
-pub(crate) fn forks() -> usize {
-    static FORKS: Tally = Tally::new(0);
-    #[cfg(all(unix, not(miri)))]
-    {
-        extern "C" fn count_fork() {
-            FORKS.fetch_add(1, Relaxed); // the child has only one thread so far
-        }
-        static HANDLER: std::sync::Once = std::sync::Once::new();
-        // SAFETY: the handler only changes an atomic. The C library removes it if this library is unloaded.
-        HANDLER.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(count_fork)) });
-    }
-    FORKS.load(Relaxed)
 }
