@@ -5,13 +5,17 @@
 //! the index. Debug builds also check the invariants of `mod.rs` here.
 
 use super::Group;
+use super::deadlines::{Deadline, Reminder};
 use super::eviction::order::Rank;
 use super::queue::Queue;
 use super::queue_ids::QueueId;
-use super::timer::{Deadline, Reminder};
 use crate::cursor::{Cursor, Store};
 use crate::error::Result;
 use std::mem::take;
+
+/// A call takes at most this many steps for one job, so that the event loop does not pause. The next call or tick
+/// continues it. `EvictionScope::max_steps` is the one exception.
+pub const MAX_STEPS_PER_CALL: usize = 1024;
 
 /// Each call checks at most this many queues, in rotation. Otherwise debug builds would take quadratic time.
 const MAX_CHECKED_SLOTS: usize = 16;

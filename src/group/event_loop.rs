@@ -5,20 +5,15 @@
 //! `EvictionScope::max_steps` explains the exception.
 
 use super::Group;
+use super::call::MAX_STEPS_PER_CALL;
+use super::deadlines::TWO_TICKS;
+use super::deadlines::{Deadline, Reminder};
 use super::eviction::low_watermarks::WAIVER_TICKS;
 use super::eviction::producers::EvictionScope;
 use super::lists::Slot;
 use super::queue_ids::QueueId;
-use super::timer::{Deadline, Reminder};
-use super::timer::{MAX_STEPS_PER_CALL, TWO_TICKS};
 use super::wake_up::Event;
 use crate::cursor::Store;
-
-/// How many idle queues a tick frees the buffers of. A queue that receives writes allocates them again, so this bounds
-/// that work too. The bound grows with the list, or it would never catch up if many queues become idle in each tick.
-fn max_trims(untrimmed_queues: usize) -> usize {
-    (untrimmed_queues / 64).clamp(16, MAX_STEPS_PER_CALL)
-}
 
 impl<S: Store> Group<S> {
     /// A second copy of `next_ready`, for C groups with a read pool, which have no futures. If they shared the first,
@@ -97,20 +92,6 @@ impl<S: Store> Group<S> {
         self.reclaim_lent_shares();
         self.ask_other_groups();
         self.trim_idle_queues();
-    }
-
-    /// Frees the unused buffers of idle queues, without evicting anything. Only ticks do this, so an idle queue that
-    /// still receives overlapping writes reallocates its list of uncommitted writes at most once per tick.
-    ///
-    /// The index does not learn of a failed call or of a producer's wait, so what those allocate stays until the queue
-    /// changes again. Searching all queues for it would slow down every tick of a group without work.
-    fn trim_idle_queues(&mut self) {
-        for _ in 0..max_trims(self.index.untrimmed_count()) {
-            let Some(slot) = self.index.take_untrimmed() else { return };
-            if let Some(queue) = self.queues.at(slot).filter(|queue| queue.is_idle) {
-                queue.cursor.trim();
-            }
-        }
     }
 
     fn handle_deadline(&mut self, deadline: Deadline, slot: Slot) {

@@ -1,6 +1,6 @@
 //! The group's steps around a pull. `cursor/pull.rs` delivers the messages.
 
-use super::timer::Deadline;
+use super::deadlines::Deadline;
 use super::{Group, QueueId};
 use crate::cursor::{Message, Store};
 use crate::error::Result;

@@ -34,8 +34,8 @@
 //! a cache from a waiting producer once its consumers have stopped pulling, because an inactive queue also evicts
 //! within its quota.
 
+use super::idle_queues::IDLE_TICKS;
 use super::parent::Parent;
-use super::timer::IDLE_TICKS;
 use crate::usage::{Claims, Usage};
 use std::num::{NonZeroU8, NonZeroU64};
 

@@ -1,13 +1,13 @@
 //! The group's steps around a store read: making room for the page before it, and recording its outcome afterwards.
 //! `cursor/read.rs` has the read itself.
 
+use super::deadlines::{Reminder, Timer};
 use super::lists::Slot;
 use super::queue::Queue;
 use super::read_limit::ReadLimit;
 use super::stats::Counters;
-use super::timer::{Reminder, Timer};
 use super::{Group, quotas};
-use crate::cursor::{ReadSummary, Store};
+use crate::cursor::{Directive, ReadSummary, Store};
 
 impl<S: Store> Group<S> {
     /// Evicts to make room for a page, and limits the page by the queue's quota. `cursor/policy/page_size.rs` lists the
@@ -38,6 +38,13 @@ impl<S: Store> Group<S> {
 }
 
 impl<S: Store> Queue<S> {
+    /// Limits the next page to the quota. Consumers have asked for that page, even if they have left while it was
+    /// queued.
+    fn limit_page(&mut self, bytes: u64, page_share: u64) {
+        let quota = quotas::quota(bytes, self.window_bytes(), true).min(page_share);
+        self.cursor.follow(Directive::Quota { bytes: quota });
+    }
+
     /// Follows each call that may have started or ended a read. Updates the queue, the read limit and the statistics.
     #[inline]
     pub(super) fn note_reads(

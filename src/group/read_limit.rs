@@ -45,12 +45,13 @@
 //!   turn.
 
 use super::Group;
+use super::call::MAX_STEPS_PER_CALL;
+use super::idle_queues::IDLE_TICKS;
 use super::lists::{Lists, Slot, grow_to};
 use super::parent::Parent;
 use super::queue::Queue;
 use super::quotas::{NO_QUOTA, QUOTAS_DIVISOR};
 use super::stats::Counters;
-use super::timer::{IDLE_TICKS, MAX_STEPS_PER_CALL};
 use crate::cursor::{ReadGate, Store, Wait};
 use crate::error::Result;
 use crate::memory::Heap;

@@ -23,10 +23,11 @@
 
 use crate::cursor::{Evicted, Store};
 use crate::group::Group;
+use crate::group::call::MAX_STEPS_PER_CALL;
 use crate::group::eviction::eviction_step;
+use crate::group::idle_queues::IDLE_TICKS;
 use crate::group::queue::Queue;
 use crate::group::quotas::{NO_QUOTA, QUOTAS_DIVISOR, equal_part};
-use crate::group::timer::{IDLE_TICKS, MAX_STEPS_PER_CALL};
 use crate::usage::{EvictionOffer, LowWatermark};
 
 /// After a queue with consumers has evicted for a notification, quotas apply at any usage for this many ticks.

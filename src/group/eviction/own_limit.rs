@@ -10,11 +10,11 @@
 
 use crate::cursor::Store;
 use crate::group::Group;
+use crate::group::deadlines::{Deadline, Reminder};
 use crate::group::eviction::low_watermarks::base_quota_for_own_low_watermark;
 use crate::group::eviction::producers::{EvictionScope, bytes_from_inactive};
 use crate::group::lists::Slot;
 use crate::group::quotas::equal_part;
-use crate::group::timer::{Deadline, Reminder};
 
 impl<S: Store> Group<S> {
     pub(in crate::group) fn evict_for_own_reservations(&mut self, slot: Slot, scope: EvictionScope) {

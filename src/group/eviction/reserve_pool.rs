@@ -12,15 +12,9 @@
 
 use crate::cursor::Store;
 use crate::group::Group;
-use crate::group::timer::MAX_STEPS_PER_CALL;
-use crate::group::timer::Reminder;
+use crate::group::call::MAX_STEPS_PER_CALL;
+use crate::group::deadlines::Reminder;
 use std::mem::replace;
-
-/// Whether an idle queue lends its fair share. Without lending, thousands of idle queues would dilute the share until
-/// busy ones read one message at a time.
-pub fn lends_share(has_in_flight: bool, borrowed_bytes: u64, is_draining_backlog: bool) -> bool {
-    !has_in_flight && borrowed_bytes == 0 && !is_draining_backlog
-}
 
 /// What a queue's consumers are doing when lent shares are reclaimed.
 #[derive(Clone, Copy)]

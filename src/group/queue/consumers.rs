@@ -11,6 +11,10 @@
 //! | `consumers_left` | | `Gone` | `BetweenPolls` | | |
 //! | `POLLING_TICKS` pass after a departure | | | | `Gone` | |
 
+use super::Queue;
+use super::readiness::Readiness;
+use crate::cursor::{Directive, Store};
+
 /// Polling consumers are expected back for this many ticks. Otherwise each poll at a full broker would read a whole
 /// page, only to have it evicted. That costs little if polls are less frequent.
 pub const POLLING_TICKS: u64 = 1000;
@@ -81,5 +85,35 @@ impl Consumers {
         if let BetweenPolls(departure) = *self {
             *self = Gone(departure);
         }
+    }
+}
+
+impl<S: Store> Queue<S> {
+    /// Requeues the messages in flight, and returns their number.
+    ///
+    /// A queue that is idle between polls has the lowest weight, so evictions would take the page that its last poll
+    /// has asked for. It therefore keeps that poll's window. The bound `equal_quota` keeps thousands of such windows
+    /// from filling the memory.
+    pub fn note_departure(&mut self, now: u64, equal_quota: u64) -> u64 {
+        let kept_window = self.window_bytes().min(equal_quota);
+        let is_before_delivery = self.has_waiting_pull() && self.cursor.has_read_or_next();
+        self.consumers.leave(Departure { tick: now, is_before_delivery });
+        self.readiness = Readiness::default();
+        self.forget_window();
+        if self.consumers.are_between_polls() {
+            self.restore_window(kept_window);
+        }
+        let requeued = self.cursor.requeue_all();
+        // A pull of 0 messages cannot fail.
+        _ = self.cursor.pull(0, |_| {});
+        self.cursor.follow(Directive::ExpectPoll(self.consumers.are_between_polls()));
+        self.cursor.release_abandoned();
+        requeued
+    }
+
+    pub fn stop_expecting_consumers(&mut self) {
+        self.consumers.stop_expecting();
+        self.cursor.follow(Directive::ExpectPoll(false));
+        self.forget_window();
     }
 }

@@ -5,8 +5,8 @@
 
 use super::Queue;
 use crate::cursor::Store;
-use crate::group::timer::TWO_TICKS;
-use crate::group::timer::{Reminder, Timer};
+use crate::group::deadlines::TWO_TICKS;
+use crate::group::deadlines::{Reminder, Timer};
 use crate::group::wake_up::{Event, Inbox};
 
 /// When the group itself has to post the queue as ready.

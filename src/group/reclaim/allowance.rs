@@ -22,11 +22,11 @@
 
 use super::MAX_RELEASES_PER_CALL;
 use crate::cursor::Store;
+use crate::group::call::MAX_STEPS_PER_CALL;
 use crate::group::eviction::EVICTION_PERCENT;
 use crate::group::queue::Queue;
 use crate::group::quotas::equal_quota;
 use crate::group::read_ahead::is_awaited;
-use crate::group::timer::MAX_STEPS_PER_CALL;
 use crate::group::{Group, QueueId};
 use crate::sync::Ordering::Relaxed;
 use crate::usage::Usage;

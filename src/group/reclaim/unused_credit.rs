@@ -1,4 +1,4 @@
-//! Lets a queue's unused credit expire when the queue becomes idle, which is after `timer::IDLE_TICKS`.
+//! Lets a queue's unused credit expire when the queue becomes idle, which is after `idle_queues::IDLE_TICKS`.
 //!
 //! An idle queue loses its prefetch window if the broker could have pulled but has not. A queue that is still waiting
 //! for messages, a read or memory may have healthy consumers, so it keeps its window until `next_ready` has returned it

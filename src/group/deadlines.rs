@@ -3,6 +3,7 @@
 //! A tick must not scan all queues to find those that are due. All deadlines of one kind have the same length, so one
 //! FIFO list per kind stays sorted, and a tick only checks the front of each.
 
+use super::idle_queues::IDLE_TICKS;
 use super::lists::{Lists, Slot, grow_to};
 use super::queue::consumers::POLLING_TICKS;
 use crate::error::Result;
@@ -11,20 +12,6 @@ use allocator_api2::vec::Vec;
 
 /// The shortest wait that includes a whole tick interval, because the first tick may come at once.
 pub const TWO_TICKS: u64 = 2;
-
-/// A queue is idle after this many ticks without a pull or a completed read, which is 1 to 10 s. Busy consumers pull
-/// more often than that, so fair shares do not change with each message.
-pub const IDLE_TICKS: u64 = 100;
-
-/// A call takes at most this many steps for one job, so that the event loop does not pause. The next call or tick
-/// continues it. `EvictionScope::max_steps` is the one exception.
-pub const MAX_STEPS_PER_CALL: usize = 1024;
-
-/// Whether a queue has had no pull and no completed read for two ticks; pushes and acknowledgements do not count. Its
-/// cache may never be consumed, although the group cannot tell whether its consumers have stalled or are only slow.
-pub fn is_inactive(used_at: u64, now: u64) -> bool {
-    used_at + TWO_TICKS <= now
-}
 
 /// Something that the group has to do for a queue in two ticks. A queue's reminders share one deadline, so a second one
 /// can fire sooner.
