@@ -1,88 +1,120 @@
-//! The handles that a broker holds at each stage of a publish, and the answer. Neither handle can be cloned, so each
-//! stage happens at most once.
+//! The calls that take a publish from its arrival, through its write, to its answer.
 
-use super::NO_KEY;
-use crate::history::Key;
+#[cfg(doc)]
+use super::receipt;
+use super::slot_table::State;
+use super::{Answer, Deduplicator, NO_KEY, Outcome, Publish, Write};
+use crate::error::{Error, Result};
+use crate::history::{Key, NO_TIME, Presence};
+use crate::sync;
 
-/// A publish that has arrived. Pass it to [`begin_write`](super::Deduplicator::begin_write), or to
-/// [`reject`](super::Deduplicator::reject). You may also drop it if it needs no backpressure, or once you have closed
-/// its connection.
-#[derive(Debug)]
-#[must_use = "pass it to begin_write or reject, or its producer may never get an answer"]
-pub struct Publish {
-    /// Unique among the publishes of a process, for all practical purposes. It reveals a stale or foreign handle.
-    pub(crate) serial: u64,
-    pub(crate) slot: u32,
-    pub(crate) needs_backpressure: bool,
-}
-
-impl Publish {
-    /// Returns whether the message may have to be written. If not, do not make its producer wait. You may then skip
-    /// `begin_write`, which would return `None`, and its answer comes all the same.
-    pub fn needs_backpressure(&self) -> bool {
-        self.needs_backpressure
+impl<R> Deduplicator<R> {
+    /// Registers a publish, whose `reply` comes back in exactly one answer. Call it as soon as the message arrives, and
+    /// before backpressure, because a long wait could outlast the window. Then pass the result to `begin_write`.
+    ///
+    /// `key` is from [`key_of`](Self::key_of) or a derivation of your own. A message without a key, or with one of all
+    /// zeros, is never a duplicate. `connection` is any number that you later pass to [`close`](Self::close).
+    ///
+    /// # Errors
+    /// [`Error::NoMemory`]. The reply is dropped and gets no answer, so reject the message yourself.
+    pub fn arrive(&mut self, key: Option<Key>, connection: u64, reply: R) -> Result<Publish> {
+        let key = key.unwrap_or(NO_KEY);
+        // The table's work overlaps with the history's cache miss.
+        if key != NO_KEY {
+            self.ids.prefetch_bucket(&key);
+        }
+        let slot = self.open.add(key, connection, reply)?;
+        let is_copy = self.answer_if_remembered(slot) || self.join_pending_write(slot);
+        Ok(Publish { serial: self.open[slot].serial, slot, needs_backpressure: !is_copy })
     }
-}
 
-/// A message that your broker has to store. Report the outcome with [`stored`](super::Deduplicator::stored) or
-/// [`reject`](super::Deduplicator::reject). You may send it to your writer thread, which can make its
-/// [`receipt`](super::receipt).
-#[derive(Debug)]
-#[must_use = "pass it to stored or reject, or its producer never gets an answer"]
-pub struct Write {
-    /// A number of yours for the answer, such as the message's sequence number. It starts as 0. Set it before you make
-    /// the receipt. Duplicates get it only with [`remember_values`](super::Options::remember_values).
-    pub value: u64,
-    pub(crate) publish: Publish,
-    pub(crate) key: Key,
-    /// Identifies the deduplicator's secret in a receipt.
-    pub(crate) fingerprint: u64,
-}
-
-impl Write {
-    /// Returns the message's key, for a store that saves keys in a format of its own instead of receipts.
-    pub fn key(&self) -> Option<Key> {
-        (self.key != NO_KEY).then_some(self.key)
+    /// Call it once the message has passed backpressure. If it returns a write, store the message together with its
+    /// [`receipt`], and then call `stored` or `reject`, even if the connection has closed meanwhile.
+    ///
+    /// `None` means only that there is nothing to write, so drop the message and release its bytes. It is not a reason
+    /// to confirm, because the publish may have been refused or closed, or may wait for a write that will fail.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the publish is from another deduplicator.
+    #[must_use = "a write that is neither stored nor rejected leaves its producer waiting forever"]
+    pub fn begin_write(&mut self, publish: Publish) -> Result<Option<Write>> {
+        let waiting = self.open.find(&publish)?.filter(|slot| self.open[*slot].state == State::Waiting);
+        let Some(slot) = waiting else { return Ok(None) };
+        let may_have_been_loaded = publish.serial < self.first_serial_after_load;
+        if (may_have_been_loaded && self.answer_if_remembered(slot)) || self.join_pending_write(slot) {
+            return Ok(None);
+        }
+        let key = self.open[slot].key;
+        if key != NO_KEY && !self.make_room() {
+            self.refuse(slot);
+            return Ok(None);
+        }
+        self.open.start_write(slot, sync::milliseconds());
+        Ok(Some(Write { publish, key, fingerprint: self.fingerprint, value: 0 }))
     }
-}
 
-impl From<Write> for Publish {
-    fn from(write: Write) -> Publish {
-        write.publish
+    /// Reports that a message and its receipt are durable. This starts its window, and answers the publish and all of
+    /// its copies, including those that still wait at backpressure.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the write is from another deduplicator.
+    pub fn stored(&mut self, write: Write) -> Result<()> {
+        let writing = self.open.find(&write.publish)?.filter(|slot| self.open[*slot].is_writing());
+        let slot = writing.ok_or(Error::Misuse("the write", "was already reported as stored or rejected"))?;
+        let key = self.open[slot].key;
+        if key != NO_KEY && self.ids.remember(&key, write.value, self.now()).is_err() {
+            self.forgotten += 1; // the message is in the store all the same, so it has to be confirmed
+        }
+        let duplicate = Outcome::Duplicate(if self.options.remember_values { write.value } else { 0 });
+        self.open.end_write(slot, Outcome::Stored(write.value), duplicate);
+        self.duplicates += self.open.answer_waiting_copies(slot, duplicate);
+        Ok(())
     }
-}
 
-/// The final result of one publish.
-#[derive(Debug)]
-pub struct Answer<R> {
-    /// What you passed to [`arrive`](super::Deduplicator::arrive).
-    pub reply: R,
-    /// The connection that you passed with it.
-    pub connection: u64,
-    /// What to tell the producer.
-    pub outcome: Outcome,
-}
+    /// Rejects a [`Write`] that has failed, along with the copies that were waiting for it, or a [`Publish`] that you
+    /// turn down without a write. A retry is then accepted. If the publish already has an answer, that one stands.
+    ///
+    /// Call it only if the message is certainly not in the store. A write that times out may still have committed, and
+    /// the producer's retry would be stored as well, so repeat such a write idempotently instead.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the publish is from another deduplicator.
+    pub fn reject(&mut self, publish: impl Into<Publish>) -> Result<()> {
+        let Some(slot) = self.open.find(&publish.into())? else { return Ok(()) };
+        if self.open[slot].is_writing() {
+            self.open.end_write(slot, Outcome::Rejected, Outcome::Rejected);
+        } else {
+            self.open.answer(slot, Outcome::Rejected);
+        }
+        Ok(())
+    }
 
-/// What to tell a producer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Outcome {
-    /// Confirm the publish, because its message has been stored. This holds its [`Write::value`].
-    Stored(u64),
-    /// Confirm the publish, because another copy has been stored. This holds the value of that copy's write with
-    /// [`remember_values`](super::Options::remember_values), and otherwise 0.
-    Duplicate(u64),
-    /// Reject the publish, because you have rejected it or the write that it was waiting for.
-    Rejected,
-    /// Reject the publish, because the deduplicator is at [`max_ids`](super::Options::max_ids), or because 1,048,576
-    /// copies are already waiting for pending writes. The producer may retry later.
-    Refused,
-    /// Send nothing, because you have closed the connection.
-    Closed,
-}
+    /// Call it when a connection closes. All of its publishes whose answers you have not taken get [`Outcome::Closed`],
+    /// so you may reuse its number at once. Those answers are ready now, except that a pending write still has to be
+    /// reported first.
+    pub fn close(&mut self, connection: u64) {
+        self.open.close(connection);
+    }
 
-impl Outcome {
-    /// Returns whether to confirm the publish, which is the case for a duplicate too.
-    pub fn is_stored(self) -> bool {
-        matches!(self, Outcome::Stored(_) | Outcome::Duplicate(_))
+    /// Returns the next answer, if one is ready. Take them all at the end of each event that has used the deduplicator.
+    ///
+    /// Answers come in the order of their outcomes, so a duplicate's can overtake that of an earlier message. If your
+    /// protocol confirms in order or cumulatively, hold each answer until the connection's earlier ones have come.
+    pub fn next_answer(&mut self) -> Option<Answer<R>> {
+        self.open.take_answer()
+    }
+
+    fn answer_if_remembered(&mut self, slot: u32) -> bool {
+        let key = &self.open[slot].key;
+        // Most keys are new, and for those the first lookup saves reading the clock.
+        if *key == NO_KEY || self.ids.find(key, NO_TIME).before == Presence::Absent {
+            return false;
+        }
+        let original = self.ids.find(key, self.now());
+        if original.before == Presence::Remembered {
+            self.duplicates += 1;
+            self.open.answer(slot, Outcome::Duplicate(original.value));
+        }
+        original.before == Presence::Remembered
     }
 }

@@ -8,7 +8,7 @@ use super::read_pool::{CThreads, Pool, qc_read_pool};
 use crate::error::Error;
 use crate::memory::{Heap, Shared};
 use crate::read_pool::Reader;
-use crate::read_pool::read::{Answer, Read, Reply};
+use crate::read_pool::type_erasure::{Answer, Read, Reply};
 use std::ffi::{c_int, c_void};
 use std::ptr::null_mut;
 use std::time::Duration;

@@ -4,9 +4,9 @@
 //! `Workers`. `tests/owning/read_pool.rs` covers how the pool starts and stops its threads.
 #![allow(clippy::expect_used, reason = "these are tests")]
 
-use super::read::{Answer, Read, Reply};
-use super::schedule::{ReaderId, Request};
-use super::workers::Workers;
+use super::schedule_and_backoff::{ReaderId, Request};
+use super::type_erasure::{Answer, Read, Reply};
+use super::workers_and_timeouts::Workers;
 use crate::error::Error;
 use crate::sync::{AtomicBool, Ordering::SeqCst, TICK, now};
 use loom::sync::mpsc::{Sender, channel};

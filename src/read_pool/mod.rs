@@ -3,11 +3,11 @@
 //!
 //! | File | Purpose |
 //! |---|---|
-//! | `schedule.rs` | Decides which read runs next, and how long a failing queue backs off |
-//! | `workers.rs` | Runs the queries, and enforces their timeout |
-//! | `threads.rs` | Starts and joins the threads |
+//! | `schedule_and_backoff.rs` | Decides which read runs next, and how long a failing queue backs off |
+//! | `workers_and_timeouts.rs` | Runs the queries, and enforces their timeout |
+//! | `start_and_join.rs` | Starts and joins the threads |
 //! | `reader.rs` | Submits the reads of one queue |
-//! | `read.rs` | Separates a query from the reply that its group waits for |
+//! | `type_erasure.rs` | Separates a query from the reply that its group waits for |
 //! | `mailbox.rs` | Carries finished reads to the group's thread, also those that a broker completes without a pool |
 //! | `stats.rs` | The public statistics |
 //! | `raw_group/` | Connects the pool to the groups of the C API |
@@ -17,14 +17,14 @@ mod loom_models;
 pub(crate) mod mailbox;
 #[cfg(all(feature = "capi", any(test, not(loom))))]
 pub(crate) mod raw_group;
-pub(crate) mod read;
 mod reader;
-mod schedule;
+mod schedule_and_backoff;
+pub(crate) mod start_and_join;
 mod stats;
 #[cfg(all(test, not(loom)))]
 mod tests;
-pub(crate) mod threads;
-pub(crate) mod workers;
+pub(crate) mod type_erasure;
+pub(crate) mod workers_and_timeouts;
 
 pub use reader::Reader;
 pub use stats::Stats;

@@ -1,8 +1,8 @@
 //! A queue's handle to a pool. `owning/read_pool.rs` adds its public method, `submit`.
 
-use super::read::Read;
-use super::schedule::{ReaderId, Request};
-use super::workers::Workers;
+use super::schedule_and_backoff::{ReaderId, Request};
+use super::type_erasure::Read;
+use super::workers_and_timeouts::Workers;
 use crate::memory::Shared;
 use crate::sync::next_number;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! An asymmetric fence, which `usage/counter/owner.rs` builds on.
+//! An asymmetric fence, which `usage/counter/single_thread.rs` builds on.
 //!
 //! A [`light_fence`] on one thread and a [`heavy_fence`] on another order memory accesses as two `SeqCst` fences would.
 //! The light fence needs no instruction. The heavy fence is the system call `membarrier`, which interrupts every CPU

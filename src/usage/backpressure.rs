@@ -9,8 +9,7 @@
 //! that fails leaves no bytes counted.
 
 use super::amount;
-use super::below;
-use super::tracker::Usage;
+use super::tracker_fields::Usage;
 use super::waiting::Goal;
 use crate::error::{Error, Result};
 use crate::memory::Shared;
@@ -188,21 +187,6 @@ impl Shared<Usage> {
         let result = if self.is_full() { self.wait(Goal::Admit(0), timeout) } else { Ok(()) };
         self.counters().for_each(tsan::acquire);
         result
-    }
-
-    /// Requests a low-watermark notification: `callback` runs once, when this tracker's usage is below a percentage of
-    /// its own limit, regardless of its parents. Returns [`Submitted::Waiting`] with a ticket for `cancel`, or
-    /// [`Submitted::Done`] if the usage is already below that percentage, in which case the callback never runs.
-    ///
-    /// A group's caches, sent bodies and reads cannot keep it waiting: about every 300 ticks, the group completes the
-    /// request if the usage would be below the percentage without them. The callback can therefore run above the
-    /// percentage, so resume your producers without checking the usage again.
-    pub fn notify_below(
-        &self,
-        percent: i32,
-        callback: impl Fn(Result<()>) + Send + Sync + 'static,
-    ) -> Result<Submitted> {
-        self.call_back(below(percent)?, callback, drop)
     }
 
     /// Checks whether the first reservation in line has stalled, at this tracker and all parents. Requests with a

@@ -24,7 +24,7 @@
 //! until it next stops at zero.
 
 use super::counter::Wakeups;
-use super::tracker::Usage;
+use super::tracker_fields::Usage;
 use crate::sync::{self, Ordering::*};
 
 impl Usage {

@@ -14,7 +14,7 @@
 //!    count before it runs the wake-ups. The split lets it skip that in the common case, where none are needed.
 
 use super::counter::{Attempt, Counter, Route, SlowPath, Wakeups};
-use super::tracker::{Usage, full};
+use super::tracker_fields::{Usage, full};
 use super::waiting::small_queues::ChildUsage;
 use super::waiting::{Goal, Request};
 use crate::error::Result;

@@ -11,7 +11,7 @@
 
 use super::counter::increase_decrease::suits_shard;
 use super::counter::{Counter, OwnSlot, SlowPath};
-use super::tracker::Usage;
+use super::tracker_fields::Usage;
 use crate::sync::{self, Ordering::Relaxed, tsan};
 
 /// How many levels one step handles. The compiler unrolls these loops, so a queue under a broker is handled without a

@@ -1,7 +1,8 @@
 //! The public calls that change a tracker's settings, and the checks on their values.
 
 use super::counter::percent::NEVER;
-use super::{Usage, WindowShrinking, check_bytes};
+use super::increase_decrease::check_bytes;
+use super::{Usage, WindowShrinking};
 use crate::error::{Error, Result};
 use crate::memory::Shared;
 use crate::sync::Ordering::*;

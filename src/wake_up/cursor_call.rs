@@ -1,7 +1,7 @@
 //! Records which calls of C cursors are in progress on this thread, so that wake-up callbacks can wait for them.
 //!
 //! A C broker may destroy a cursor from its `on_ready`, so the call of a waiting cursor collects the wake-ups that it
-//! causes, and runs them when the cursor is free again (`CursorCall` in `mod.rs`). Such a call can also run the
+//! causes, and runs them when the cursor is free again (`CursorCall` in `defer_ready.rs`). Such a call can also run the
 //! broker's allocator, `discard` or a tracker callback, which may switch to another fiber for any length of time. The
 //! call is therefore *interrupted* around the broker's code. Meanwhile, other calls on this thread postpone the wake-up
 //! of the interrupted call's own cursor. The wake-ups that it has already collected may also wait until it ends.

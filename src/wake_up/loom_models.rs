@@ -2,9 +2,11 @@
 #![allow(clippy::expect_used, reason = "these are tests")]
 
 use super::*;
+use crate::sync::Ordering::SeqCst;
 use loom::sync::Arc;
 use loom::sync::atomic::{AtomicBool, AtomicUsize};
 use loom::thread;
+use std::task::Context;
 
 #[derive(Default)]
 struct Broker {

@@ -90,7 +90,7 @@ def the_usage_page_links_to_all_methods_of_its_pointer(site: Path) -> Problems:
         yield "the methods of the async feature are missing"
     for method in sorted(methods):
         if f'struct.Shared.html#method.{method}"' not in usage:
-            yield f"add {method} to the table in src/usage/tracker.rs"
+            yield f"add {method} to the table in src/usage/tracker_fields.rs"
 
 
 def links_work_without_a_web_server(site: Path) -> Problems:

@@ -3,7 +3,7 @@
 //! `std::thread` creates a pthread key and never deletes it, so a broker that reloads the library as part of a plugin
 //! would eventually run out of keys and abort.
 
-use crate::read_pool::threads::Thread;
+use crate::read_pool::start_and_join::Thread;
 use std::ffi::c_void;
 use std::io;
 use std::mem::{ManuallyDrop, zeroed};

@@ -2,7 +2,8 @@
 
 use super::bucket::Bucket;
 use super::level::Level;
-use super::{Index, Keys, Moves, path_of, prefetch};
+use super::lookup::path_of;
+use super::{Index, Keys, Moves, prefetch};
 use crate::error::Result;
 
 /// The index grows once it has this many items per 10 buckets.

@@ -42,7 +42,7 @@
 //! - The **deadline** is `now` minus the window, or `LATEST` if the window is 0. A remembered record inserted at or
 //!   before the deadline has expired. All times are nanoseconds on the broker's clock. Remembered records more than a
 //!   window and a day ahead of `now` also count as expired, and cleanup removes them one window after the clock has
-//!   restarted (`../cleanup.rs`).
+//!   restarted (`../gc_and_clear.rs`).
 //!
 //! # Threading
 //! Only one thread at a time uses a history, and that rule covers every item in this module and its submodules. The log
@@ -62,22 +62,22 @@
 //!
 //! # Why no insert pauses
 //! No insert rehashes the index, copies the log, or scans the records for expired ones. An insert (`History::add` in
-//! `../mod.rs`) takes a fixed maximum number of steps, and each works on one chunk, a few index buckets, or a few paths
-//! through the tree. Some small tables do take linear time; they are listed under the exceptions below.
+//! `../insert_and_find.rs`) takes a fixed maximum number of steps, and each works on one chunk, a few index buckets, or
+//! a few paths through the tree. Some small tables do take linear time; they are listed under the exceptions below.
 //!
 //! These are the steps, of which the first three interleave:
 //!
-//! 1. **Cleanup** (`../cleanup.rs`, `expiry.rs`). Two comparisons tell whether a record is due. The insert removes at
-//!    most four, however many have expired, which keeps pace because it adds only one. Finding each takes at most a
+//! 1. **Cleanup** (`../gc_and_clear.rs`, `expiry.rs`). Two comparisons tell whether a record is due. The insert removes
+//!    at most four, however many have expired, which keeps pace because it adds only one. Finding each takes at most a
 //!    tree search and a scan of one chunk's 16 bitmap words or 64 sparse records.
-//! 2. **Freeing after `clear`** (`../cleanup.rs`). `clear` sets a large log and index aside. During its cleanup, each
-//!    later insert frees one of their chunks or segments.
+//! 2. **Freeing after `clear`** (`../gc_and_clear.rs`). `clear` sets a large log and index aside. During its cleanup,
+//!    each later insert frees one of their chunks or segments.
 //! 3. **Index resizing** (`../index/resize.rs`). The insert splits at most two buckets, and merges at most two pairs
 //!    per record that cleanup removes. Each split or merge moves about nine record numbers. This spreads the work as
 //!    Redis's incremental rehashing does, but linear hashing never allocates a whole new table, and a lookup never has
 //!    to try two.
-//! 4. **Lookup** (`../index/mod.rs`). The insert searches one bucket and, rarely, its overflow chain, and later stores
-//!    the new record number there. A record number leads to its chunk by array indexing, without a tree search.
+//! 4. **Lookup** (`../index/lookup.rs`). The insert searches one bucket and, rarely, its overflow chain, and later
+//!    stores the new record number there. A record number leads to its chunk by array indexing, without a tree search.
 //! 5. **Appending** ([`Log::push`]). The record is written to the tail's preallocated arrays. If the tail cannot accept
 //!    it, the insert opens one new chunk and adds one tree node.
 //! 6. **Removing one more record** ([`Log::remove`]), if the new record replaces an older one with the same key, or has
@@ -109,7 +109,7 @@
 //!   pointer per 2 MiB of buckets, or 512 pointers at 100 million IDs.
 //! - **Freeing after `clear` walks those tables.** `Level::free_one` scans the directory for each segment that it
 //!   frees. The final step drops the old log, which walks the tree's segment table and frees the spare chunks.
-//! - **`Heap::system` keeps its mappings in a sorted array** (`src/memory/regions.rs`). Allocating a large block
+//! - **`Heap::system` keeps its mappings in a sorted array** (`src/memory/mmap_regions.rs`). Allocating a large block
 //!   searches the array linearly, and adding or removing a mapping shifts it. A billion IDs need a few hundred
 //!   mappings.
 //! - **Overflow chains are short only on average** (`../index/overflow.rs`). Lookups, removals, splits and merges walk
@@ -125,33 +125,29 @@
 //! `../tests.rs` checks the accesses to chunks and overflow buckets, the moves, and the change in allocated bytes per
 //! call. It does not measure the exceptions. `docs/benchmarks.md` has the measured maximum pause.
 
+mod append;
 mod chunk;
 mod dense;
 mod expiry;
 mod iteration;
+mod lookup;
+mod removal;
 mod spares;
 mod tree;
 
+#[cfg(doc)]
 use super::index::Moves;
 use super::{Entry, Key};
-use crate::error::{Error, Result};
 use crate::memory::Heap;
-use chunk::Chunk;
-use dense::Dense;
 use expiry::Head;
 use spares::Spares;
 use std::mem::replace;
-use tree::{Node, Tree};
+use tree::Tree;
 
 /// The number of low bits in a record number that hold the record's place (its offset within the chunk).
 const PLACE_BITS: u32 = 10;
 /// The capacity of the largest chunk, in records. A small log uses smaller chunks to save memory.
 const MAX_CAPACITY: u32 = 1 << PLACE_BITS;
-/// The capacity of the smallest chunk, in records. Every dense chunk's capacity is a multiple of this.
-const MIN_CAPACITY: u32 = 64;
-/// When the tail is full, the next chunk's capacity is the log's record count divided by this number, within
-/// `MIN_CAPACITY..=MAX_CAPACITY`. The unused part of the tail thus stays small relative to the log.
-const CHUNKS_PER_LOG: u32 = 64;
 /// The sentinel for a missing chunk number or place.
 const NONE: u32 = u32::MAX;
 /// The sentinel for the insertion time of a missing record. It is later than every deadline, so it never expires.
@@ -264,71 +260,7 @@ impl Log {
         replace(self, Log { generation, remembers_values, window, ..Log::new(self.spares.heap(), 0) })
     }
 
-    #[inline(always)]
-    fn dense(&self, number: u32) -> Option<&Dense> {
-        match &self.tree.nodes.get(number)?.chunk {
-            Chunk::Dense(dense) => Some(dense),
-            Chunk::Sparse(_) => None,
-        }
-    }
-
-    #[inline(always)]
-    fn dense_mut(&mut self, number: u32) -> Option<&mut Dense> {
-        match &mut self.tree.nodes.get_mut(number)?.chunk {
-            Chunk::Dense(dense) => Some(dense),
-            Chunk::Sparse(_) => None,
-        }
-    }
-
-    /// Returns the tree node of the entry's chunk, or `None` if that chunk has been freed, even if its number has been
-    /// reused. Does not check that the entry's record still exists.
-    #[inline(always)]
-    fn node_of(&self, entry: Entry) -> Option<&Node> {
-        self.tree
-            .nodes
-            .get(split(entry.record()).0)
-            .filter(|node| node.generation as u32 == entry.generation())
-    }
-
-    /// Returns the entry's chunk if the entry refers to a live record and the chunk is dense.
-    #[inline(always)]
-    fn dense_of_live(&mut self, entry: Entry) -> Option<&mut Dense> {
-        let (number, place) = split(entry.record());
-        self.node_of(entry)?;
-        self.dense_mut(number).filter(|dense| dense.is_live(place))
-    }
-
     // ------------------------------------------------------------------------------------------------ new records
-
-    /// Appends a live or remembered record and returns its entry. The caller must add the record to the index.
-    ///
-    /// `data.inserted_at` must not be later than `now`. `log_len` is the number of records in the log, which determines
-    /// the capacity of a new chunk. Records copied by a compaction are counted in `moves`.
-    ///
-    /// # Errors
-    /// [`Error::NoMemory`] if a new chunk cannot be allocated, or [`Error::Full`] if it would exceed the limit of 2^22
-    /// chunks. The log then holds the same records as before.
-    #[inline(always)]
-    pub(super) fn push(
-        &mut self,
-        data: &RecordData,
-        now: i64,
-        log_len: u32,
-        moves: &mut Moves,
-    ) -> Result<Entry> {
-        let is_in_range = self.tail_clock_range.0 <= now && now <= self.tail_clock_range.1;
-        let tail = match self.dense_mut(self.tail) {
-            Some(tail) if is_in_range && !tail.is_full() => tail,
-            _ => self.open_tail(now, log_len, moves)?,
-        };
-        let place = tail.push(data);
-        if data.is_live {
-            self.live_len += 1;
-        } else if place == tail.first_remembered {
-            self.update_chunk(self.tail, moves);
-        }
-        Ok(Entry::new(self.generation, join(self.tail, place)))
-    }
 
     /// Sets the window, in nanoseconds from 0 to `MAX_WINDOW`. If the window changes, the next record starts a new
     /// chunk, because a chunk's time resolution is chosen for one window. Stored times are not changed.
@@ -338,205 +270,9 @@ impl Log {
         }
     }
 
-    /// Makes the next push start a new chunk, even if the tail is not full. The current chunk remains the tail until
-    /// then, so this call neither frees nor copies anything.
-    pub(super) fn seal_tail(&mut self) {
-        self.tail_clock_range = (i64::MAX, i64::MIN);
-    }
-
-    /// Closes the current tail, and returns a new, empty one, into which the caller must push a record. After an error,
-    /// the log has no tail, and the next push tries again.
-    #[cold]
-    fn open_tail(&mut self, now: i64, log_len: u32, moves: &mut Moves) -> Result<&mut Dense> {
-        // Use the smallest capacity unless the previous tail was filled. Otherwise, a clock that jumps back and forth
-        // would allocate a large chunk for every few records.
-        let was_full = self.dense(self.tail).is_some_and(Dense::is_full);
-        let capacity =
-            if was_full { (log_len / CHUNKS_PER_LOG).next_multiple_of(MIN_CAPACITY) } else { MIN_CAPACITY };
-        self.close_tail(moves);
-        let (mut dense, values) = self.spares.take(capacity.clamp(MIN_CAPACITY, MAX_CAPACITY))?;
-        self.tail_clock_range = dense.reset(values, now, self.window);
-        self.generation += if self.generation as u32 == u32::MAX { 2 } else { 1 };
-        self.tail = self.tree.push(self.generation, Chunk::Dense(dense))?;
-        if self.first_live == NONE {
-            self.first_live = self.tail;
-        }
-        self.dense_mut(self.tail).ok_or(Error::Internal)
-    }
-
-    /// Turns the tail, if there is one, into an ordinary chunk, which is freed if empty and may later be compacted.
-    fn close_tail(&mut self, moves: &mut Moves) {
-        let tail = replace(&mut self.tail, NONE);
-        self.update_chunk(tail, moves);
-    }
-
     // ---------------------------------------------------------------------------------------------------- look up
-
-    /// Returns the key for a record number. The record must exist, as all those in the index do; otherwise, the call
-    /// may return `None` or a wrong key, or panic.
-    #[inline(always)]
-    pub(super) fn key(&self, record: u32) -> Option<&Key> {
-        let (number, place) = split(record);
-        self.tree.nodes.get(number)?.chunk.key(place)
-    }
-
-    /// Returns a copy of the record with this number. A remembered record's value is 0 unless `remembers_values` is
-    /// set. The record must exist; otherwise, the call may return `None` or a wrong record, or panic.
-    #[inline]
-    pub(super) fn data(&self, record: u32) -> Option<RecordData> {
-        let (number, place) = split(record);
-        let data = self.tree.nodes.get(number)?.chunk.data(place)?;
-        Some(if data.is_live || self.remembers_values { data } else { RecordData { value: 0, ..data } })
-    }
-
-    /// Returns the entry (the broker's handle) for a record number. The record must exist, or the call may panic.
-    pub(super) fn entry(&self, record: u32) -> Entry {
-        Entry::new(self.tree.nodes[split(record).0].generation, record)
-    }
-
-    /// Returns whether `entry` refers to a remembered record, even one that has expired but is not yet removed. Returns
-    /// false for a stale or invalid entry.
-    pub(super) fn is_remembered(&self, entry: Entry) -> bool {
-        let place = split(entry.record()).1;
-        self.node_of(entry).is_some_and(|node| node.chunk.next(place, Wanted::Remembered) == Some(place))
-    }
-
-    /// Returns whether `entry` refers to a live record. Returns false for a stale or invalid entry.
-    pub(super) fn is_live(&self, entry: Entry) -> bool {
-        let place = split(entry.record()).1;
-        self.node_of(entry).is_some_and(|node| node.chunk.next(place, Wanted::Live) == Some(place))
-    }
 
     // ------------------------------------------------------------------------------------------- erase and remove
 
-    /// Changes the entry's record from live to remembered, and returns true. Returns false and changes nothing if the
-    /// entry does not refer to a live record. Records copied by a compaction are counted in `moves`.
-    #[inline(always)]
-    pub(super) fn erase(&mut self, entry: Entry, moves: &mut Moves) -> bool {
-        let (number, place) = split(entry.record());
-        let Some(dense) = self.dense_of_live(entry) else { return self.erase_sparse(entry, moves) };
-        dense.erase(place);
-        if place == dense.first_remembered || (dense.live_len == 0 && number != self.tail) {
-            self.update_chunk(number, moves);
-        }
-        self.live_len -= 1;
-        true
-    }
-
-    /// The slow path of `erase`, which handles records in sparse chunks and rejects entries that are not live.
-    #[cold]
-    fn erase_sparse(&mut self, entry: Entry, moves: &mut Moves) -> bool {
-        if !self.is_live(entry) {
-            return false;
-        }
-        let (number, place) = split(entry.record());
-        self.tree.nodes[number].chunk.erase(place);
-        self.live_len -= 1;
-        self.update_chunk(number, moves);
-        true
-    }
-
-    /// Removes the entry's live record and returns its key, with which the caller must remove it from the index.
-    /// Returns `None` and changes nothing if the entry does not refer to a live record. Records copied by a compaction
-    /// are counted in `moves`.
-    #[inline(always)]
-    pub(super) fn remove_live(&mut self, entry: Entry, moves: &mut Moves) -> Option<Key> {
-        let (number, place) = split(entry.record());
-        let Some(dense) = self.dense_of_live(entry) else {
-            return if self.is_live(entry) { self.remove(entry.record(), moves) } else { None };
-        };
-        let key = *dense.key(place);
-        dense.remove_live(place);
-        if (dense.live_len == 0 || (dense.is_thin() && number != self.pending_thin)) && number != self.tail {
-            self.update_chunk(number, moves);
-        }
-        self.live_len -= 1;
-        Some(key)
-    }
-
-    /// Removes a live or remembered record by number, and returns its key. The record must exist, because a stale
-    /// number is not reliably detected. The caller must update the index. Records that are shifted or compacted as a
-    /// result are counted in `moves`.
-    #[cold]
-    pub(super) fn remove(&mut self, record: u32, moves: &mut Moves) -> Option<Key> {
-        let (number, place) = split(record);
-        let data = self.data(record)?;
-        self.tree.nodes[number].chunk.remove(place, moves);
-        self.live_len -= u64::from(data.is_live);
-        self.update_chunk(number, moves);
-        Some(data.key)
-    }
-
     // ----------------------------------------------------------------------------------------------------- memory
-
-    /// Restores the log's invariants after a change to chunk `number`. Does nothing for `NONE`.
-    ///
-    /// Cleanup is told the time of the chunk's first remembered record. Unless the chunk is the tail, this call also
-    /// updates the tree's `has_live` flag, and releases the chunk if it is empty or its values if no record needs them.
-    /// A chunk that has become thin replaces `pending_thin`, and the chunk that was pending is compacted.
-    #[cold]
-    fn update_chunk(&mut self, number: u32, moves: &mut Moves) {
-        let Some(Node { chunk, .. }) = self.tree.nodes.get(number) else { return };
-        let (has_records, has_live) = chunk.occupancy();
-        self.set_oldest(number, chunk.oldest());
-        if number == self.tail {
-            return;
-        }
-        if has_records {
-            self.tree.update(number, |summary| summary.has_live = has_live);
-            if let Chunk::Dense(dense) = &mut self.tree.nodes[number].chunk {
-                if !has_live && !self.remembers_values {
-                    self.spares.recycle_values(dense);
-                }
-                if dense.is_thin() && number != self.pending_thin {
-                    self.compact_thin(moves);
-                    self.pending_thin = number;
-                }
-            }
-        } else {
-            self.spares.recycle(self.tree.remove(number));
-            for reference in [&mut self.head.number, &mut self.pending_thin] {
-                if *reference == number {
-                    *reference = NONE;
-                }
-            }
-        }
-        if !has_live && number == self.first_live {
-            self.first_live = self.tree.first(0, |summary| summary.has_live).unwrap_or(NONE);
-        }
-    }
-
-    /// Compacts the chunk in `pending_thin`, if any, and clears that field. If the allocation fails, the chunk stays
-    /// dense, and its next `update_chunk` schedules it again.
-    fn compact_thin(&mut self, moves: &mut Moves) {
-        let node = self.tree.nodes.get_mut(replace(&mut self.pending_thin, NONE));
-        if let Some(dense) = node.and_then(|node| node.chunk.compact(moves)) {
-            self.spares.recycle(dense);
-        }
-    }
-
-    /// Frees the memory that an idle log does not need: spare allocations, a tail that is empty or oversized, and the
-    /// unused part of the chunk that awaits compaction. No record is removed.
-    ///
-    /// `log_len` is the number of records in the log. At most two chunks are compacted, and the copied records are
-    /// counted in `moves`.
-    pub(super) fn trim(&mut self, log_len: u32, moves: &mut Moves) {
-        // Keep a non-empty tail whose capacity is small relative to the log. A broker may call `gc` between any two
-        // batches, and starting a new chunk after each such call would increase the memory per ID.
-        let max_kept_capacity = MIN_CAPACITY.max(log_len / (CHUNKS_PER_LOG / 2));
-        let is_wasteful =
-            |tail: &Dense| tail.len == 0 || (tail.is_thin() && tail.capacity() > max_kept_capacity);
-        if self.dense(self.tail).is_some_and(is_wasteful) {
-            self.close_tail(moves);
-        }
-        self.compact_thin(moves);
-        self.spares.trim();
-        self.tree.nodes.trim();
-    }
-
-    /// Frees one chunk of a log that [`Log::take`] has returned, and returns false if no chunk was left. This does not
-    /// maintain the log's invariants, so afterwards the caller may only repeat the call or drop the log.
-    pub(super) fn free_some(&mut self) -> bool {
-        self.tree.first(0, |_| true).map(|number| self.tree.remove(number)).is_some()
-    }
 }

@@ -19,8 +19,8 @@ pub use collector::Collector;
 
 use super::Reader;
 use super::mailbox::Mailbox;
-use super::read::{Answer, Read, Reply};
-use super::workers::Workers;
+use super::type_erasure::{Answer, Read, Reply};
+use super::workers_and_timeouts::Workers;
 use crate::cursor::Message;
 use crate::error::{Error, Result};
 use crate::group::QueueId;

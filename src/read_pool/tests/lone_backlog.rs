@@ -1,7 +1,7 @@
 //! Drains one backlog in simulated time, beside a connection that hangs.
 
 use crate::random::Random;
-use crate::read_pool::schedule::{ReaderId, Request, Schedule};
+use crate::read_pool::schedule_and_backoff::{ReaderId, Request, Schedule};
 use std::time::Duration;
 
 /// The first `hangs` queries of worker 0 fail after `hang_ms`, and time out if that is a second. The other workers fail

@@ -2,7 +2,7 @@
 
 use crate::random::{Random, rounds, sampled};
 use crate::read_pool::Stats;
-use crate::read_pool::schedule::{ReaderId, Request, Schedule};
+use crate::read_pool::schedule_and_backoff::{ReaderId, Request, Schedule};
 use std::cmp::Ordering::{Equal, Greater, Less};
 use std::collections::BTreeSet;
 use std::mem::take;

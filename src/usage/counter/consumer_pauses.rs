@@ -1,4 +1,5 @@
-//! Measures how long consumers pause, so that `waiting/fairness.rs` can tell slow consumers from stalled ones.
+//! Measures how long consumers pause, so that `waiting/large_reservations.rs` can tell slow consumers from stalled
+//! ones.
 //!
 //! A decrease does not say which queue it comes from, so we cannot time each consumer. A pause is instead the time from
 //! any change of the tracker to a decrease that directly follows it. Threads record these times without a lock, and may

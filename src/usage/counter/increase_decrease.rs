@@ -5,7 +5,8 @@
 //! The caller must pass that value to `finish`, or a change or a wake-up would be lost. The numbered invariants are in
 //! `counter/mod.rs`.
 
-use super::{CAPACITY, Counter, LARGEST_CHANGE, OwnSlot, Wakeups, may_be_parked};
+use super::single_thread::may_be_parked;
+use super::{CAPACITY, Counter, LARGEST_CHANGE, OwnSlot, Wakeups};
 use crate::sync::{self, Ordering::*};
 
 /// The work that remains when the fast path could not complete a change.
@@ -115,7 +116,7 @@ impl Counter {
             SlowPath::Drain => _ = self.drain_and_read(),
             SlowPath::Check | SlowPath::StepDown => {}
         }
-        // A change that has hit the parked `total` must not stay there (invariant 4 in `owner.rs`).
+        // A change that has hit the parked `total` must not stay there (invariant 4 in `single_thread.rs`).
         let total = self.total.load(Acquire);
         self.after_change(if may_be_parked(total) { self.disown_and_read() } else { total }, change)
     }

@@ -2,8 +2,9 @@
 //!
 //! A heavy fence takes 5 to 15 µs on two CPUs, and interrupts every CPU of the process. With one fence per counter,
 //! moving 10,000 queues to another thread would stall it for up to 150 ms. So, as in HotSpot's bulk revocation of
-//! biased locks, ownership (`owner.rs`) is granted for the current *generation* of the process, and one fence ends that
-//! generation for all counters. Their owners notice at their next change, and step down without a system call.
+//! biased locks, ownership (`single_thread.rs`) is granted for the current *generation* of the process, and one fence
+//! ends that generation for all counters. Their owners notice at their next change, and step down without a system
+//! call.
 //!
 //! The next generation grants no ownership until a pause of `PAUSE_FACTOR` times the duration of the fence has passed.
 //! That bounds the cost for any pattern of hand-overs, and adapts to machines on which a fence is slower.
@@ -127,6 +128,16 @@ fn extend_pause(pause_end: &AtomicU32, now: u32, fence: Duration) {
 /// The clock wraps around every 49 days, so an old pause can recur that often, which only costs some speed.
 fn is_paused(pause_end: u32, now: u32) -> bool {
     (1..=LONGEST_PAUSE.as_millis() as u32 + 1).contains(&pause_end.wrapping_sub(now))
+}
+
+/// Stops this process from using the system call `membarrier`, which interrupts every CPU that runs one of its threads.
+/// Trackers then always count with atomic instructions, which is slower on one thread, but equally exact.
+///
+/// Call it before you create the first tracker if your threads have isolated cores, or if a seccomp filter forbids that
+/// system call. Any thread may also call it later, in which case it makes one last `membarrier` itself, as may the
+/// calls that other threads have already begun. A plugin with its own copy of the library must call this function too.
+pub fn disable_membarrier() {
+    Generations::of_this_library().disable();
 }
 
 #[cfg(all(test, not(loom)))]

@@ -4,7 +4,9 @@
 //! answer without draining the shards. Brokers do not declare such thresholds, so the counter learns them from the
 //! calls.
 
-use crate::sync::{AtomicU64, Ordering::Relaxed};
+use super::Counter;
+use crate::sync::Ordering::Relaxed;
+use crate::sync::{AtomicU64, Ordering::*};
 use std::ops::Range;
 
 /// The limit of an unlimited tracker. It also serves as a bound that the usage never reaches.
@@ -79,5 +81,71 @@ impl Thresholds {
             u128::from(self.0[1].load(Relaxed)) << 64 | u128::from(self.0[0].load(Relaxed)) | 1 << 100 | 1;
         let up_to = (2 << percent) - 1;
         (bits & up_to).ilog2()..(bits & !up_to).trailing_zeros()
+    }
+}
+
+impl Counter {
+    #[inline]
+    pub(in crate::usage) fn is_below(&self, percent: u32) -> bool {
+        self.known_below(percent).unwrap_or_else(|| match self.limit() {
+            NEVER => true,
+            limit => {
+                i128::from(self.exact_usage_for(percent)) * 100 < i128::from(limit) * i128::from(percent)
+            }
+        })
+    }
+
+    /// Answers `is_below` from the cached range of percentages, or returns `None` if the answer requires the exact
+    /// usage.
+    #[inline(always)]
+    pub(in crate::usage) fn known_below(&self, percent: u32) -> Option<bool> {
+        let percents = self.percents.load(Acquire);
+        if percent > percents as u32 {
+            Some(true)
+        } else {
+            (percent <= (percents >> 32) as u32).then_some(false)
+        }
+    }
+
+    #[inline]
+    pub(in crate::usage) fn percent(&self) -> i32 {
+        self.known_percent().unwrap_or_else(|| self.compute_percent())
+    }
+
+    #[inline(always)]
+    pub(in crate::usage) fn known_percent(&self) -> Option<i32> {
+        match self.percent.load(Acquire) {
+            ..0 => None,
+            percent => Some(percent >> 1),
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    pub(in crate::usage) fn compute_percent(&self) -> i32 {
+        // Only a sampled change gets the percentage cached, and an owner takes no samples, so it has to step down.
+        if self.own_slot().is_some() {
+            self.disown_and_read();
+        }
+        self.step_at(self.exact_usage_for(EVERY_STEP)).start as i32
+    }
+
+    /// Returns the range of percentages that round down to the same value as the percentage of `usage`.
+    #[inline]
+    pub(in crate::usage) fn step_at(&self, usage: i64) -> Range<u32> {
+        step_around(percent_of(usage, self.limit()), self.step.load(Relaxed))
+    }
+
+    /// Returns the exact usage, for a query that the cached percentages cannot answer. It also records the query's
+    /// threshold, so that the cached percentages can answer the same query after the next rebalance.
+    #[inline]
+    fn exact_usage_for(&self, threshold: u32) -> i64 {
+        let exact = self.exact();
+        // Recording `EVERY_STEP` makes the shards small, which is not worth it if the broker only displays the
+        // percentage now and then. A broker that reads it often will call again before the counter has left exact mode.
+        if threshold != EVERY_STEP || exact.is_some() {
+            self.thresholds.insert(threshold);
+        }
+        exact.unwrap_or_else(|| self.drain_and_read())
     }
 }

@@ -10,14 +10,14 @@
 //! 1. A tracker with abandoned bytes is the root or is on the root's list, unless a thread is about to list the tracker
 //!    or to take the bytes.
 //! 2. A tracker is on the list only while one of its children has a cursor. The list therefore keeps nothing alive that
-//!    the broker has destroyed, and a thread may pin the tracker (`waiting/pin.rs`) under the list's lock.
+//!    the broker has destroyed, and a thread may pin the tracker (`waiting/tracker_pin.rs`) under the list's lock.
 //! 3. The root's `Abandoned::list` is locked before any tracker's `Abandoned::link`. No other lock is held with them.
 
 use super::reserve_pool::{PerSource, PoolOwner, ReservedBytes, Source};
 use crate::memory::Shared;
 use crate::sync::{self, AtomicU64, Mutex, Ordering::*};
 use crate::usage::counter::Wakeups;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 use crate::usage::waiting::search_keys::QUEUED;
 use std::mem::{replace, take};
 

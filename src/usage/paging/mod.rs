@@ -13,8 +13,8 @@
 //! | `refusals.rs` | The sizes of reservations that were refused | `shortage.rs` |
 //!
 //! Some paging code has to live with the rest of the tracker. `waiting/` treats the requests of cursors
-//! (`Requester::Cursor` and `Goal::Page`) specially, and `waiting/pin.rs` also waits for the pins on a reserve pool.
-//! `hierarchy.rs` has the reservations for caches and for a single level. `hierarchy.rs` reports refusals to
+//! (`Requester::Cursor` and `Goal::Page`) specially, and `waiting/tracker_pin.rs` also waits for the pins on a reserve
+//! pool. `hierarchy.rs` has the reservations for caches and for a single level. `hierarchy.rs` reports refusals to
 //! `shortage.rs`, and `waiting/` reports new requests.
 
 mod abandoned_bytes;

@@ -12,7 +12,7 @@
 //! writes to other data, so relaxed ordering is enough.
 
 use crate::sync::{AtomicU64, Ordering::Relaxed};
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 use std::ops::{Add, Sub};
 
 /// How many low bits of `SharedClaims::packed` hold the sum of the weights; the remaining bits count the queues. A

@@ -27,7 +27,7 @@ use crate::memory::Shared;
 use crate::sync::{self, AtomicI64, AtomicU32, AtomicU64, OnceLock, Ordering::*};
 use crate::usage::counter::percent::NEVER;
 use crate::usage::hierarchy::Charge;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 use crate::usage::waiting::Goal;
 use crate::usage::waiting::search_keys::QUEUED;
 use std::ops::{Index, IndexMut};
@@ -432,7 +432,8 @@ impl Shared<Usage> {
 
     /// Reserves up to `bytes` without taking any level above `percent`, halving the amount until it fits. Returns the
     /// bytes reserved. It skips attempts that are sure to fail, because a refusal has a side effect: if a larger
-    /// reservation is first in line, the tracker may start setting bytes aside for it (`waiting/fairness.rs`).
+    /// reservation is first in line, the tracker may start setting bytes aside for it
+    /// (`waiting/large_reservations.rs`).
     pub(crate) fn reserve_up_to(&self, mut bytes: u64, percent: u32) -> u64 {
         while bytes > 0 {
             let goal = Goal::Page { bytes: bytes as i64, start: percent, end: percent };

@@ -24,7 +24,7 @@ use crate::error::{Error, Result};
 use crate::memory::{Heap, Shared};
 use crate::sync::{self, AtomicBool, AtomicU32, AtomicU64, Mutex, OnceLock, Ordering::*};
 use crate::usage::counter::percent::lowest_usage_at;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 use crate::usage::waiting::search_keys::{ADMIT, COALESCING, Keys, LOW_WATERMARK, NO_PLACE};
 use crate::usage::waiting::{Goal, Request, Requester};
 use allocator_api2::boxed::Box;

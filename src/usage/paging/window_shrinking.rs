@@ -118,8 +118,8 @@ impl GracePeriod {
     }
 
     /// Ends the grace period if `request`, the size of the first reservation in line, is large. `watch_for_stall` in
-    /// `waiting/fairness.rs` calls this when the bytes set aside for that reservation block a smaller one. Unless
-    /// windows shrink now, the first reservation may reach its stall timeout and lose its place in line.
+    /// `waiting/large_reservations.rs` calls this when the bytes set aside for that reservation block a smaller one.
+    /// Unless windows shrink now, the first reservation may reach its stall timeout and lose its place in line.
     ///
     /// If the grace period was keeping windows from shrinking, this returns the time at which it would have expired, so
     /// that the caller can exclude the grace period from the stall timeout. That time can be long past, because the

@@ -1,6 +1,7 @@
 //! Tests that a count stops at zero, on simulated CPUs, so that the mistake can hide in a shard.
 
 use super::*;
+use crate::error::messages;
 use crate::random::{Random, rounds, sampled, unless_miri};
 use crate::sync::SIMULATED_CPU;
 use std::thread;

@@ -1,5 +1,5 @@
 //! Simulates producers and consumers, and compares how long the producers wait at a real tracker with how long they
-//! wait in a simple model of the rules in `waiting/fairness.rs`.
+//! wait in a simple model of the rules in `waiting/large_reservations.rs`.
 
 use super::simulated::{now, pass_time, simulated_tracker};
 use super::*;

@@ -1,4 +1,4 @@
-//! Tests each rule of `waiting/fairness.rs` at its boundary, with a simulated clock.
+//! Tests each rule of `waiting/large_reservations.rs` at its boundary, with a simulated clock.
 
 use super::simulated::{pass_time, simulated_tracker};
 use super::traffic::request;

@@ -2,7 +2,7 @@
 
 use super::simulated::{pass_time, simulated_tracker};
 use super::waiting::Outcome;
-use super::waiting::fairness::SHORTEST_STALL;
+use super::waiting::large_reservations::SHORTEST_STALL;
 use super::waiting::treap::Node;
 use super::waiting::{OwnRequest, Request, search_keys};
 use super::*;

@@ -20,12 +20,12 @@
 //! 3. `Usage::has_admits` is true while an `admit` is queued at that level, or one with `OWN_ADMIT` is registered
 //!    there. A new asynchronous `admit` then skips the fast path, and is checked here.
 
-use super::goal::Goal;
-use super::request::{Request, Requester};
+use super::grant_order::Waiters;
+use super::request_state::{Request, Requester};
 use super::search_keys::{ADMIT, OWN_ADMIT};
-use super::waiters::Waiters;
+use super::wait_conditions::Goal;
 use crate::sync::Ordering::Relaxed;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 use std::num::NonZeroU64;
 use std::ptr;
 

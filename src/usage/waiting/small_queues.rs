@@ -10,7 +10,7 @@
 //! guards the sum. Each child stores its own peak, so the parent needs no table of its children.
 
 use crate::sync;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 
 /// A queue is small if it uses at most the parent's limit divided by this number.
 const ONE_QUEUE_DIVISOR: i64 = 256;

@@ -1,10 +1,10 @@
 //! A timer thread that lets trackers with waiting futures detect stalls, on any async runtime.
 //!
 //! While bytes are set aside for the first reservation in line, the tracker has to notice if consumers stop releasing
-//! memory (a stall, see `fairness.rs`). There may be no calls at all by then, so this takes a periodic check. A
-//! tracker's newest blocked thread makes that check by waking every 10 ms, and brokers with callbacks call `tick`, but
-//! a future runs only when it is woken. One thread per process therefore wakes futures every 10 ms. This thread exists
-//! only while some tracker with futures has set bytes aside, and is thereby blocking a request that would fit.
+//! memory (a stall, see `large_reservations.rs`). There may be no calls at all by then, so this takes a periodic check.
+//! A tracker's newest blocked thread makes that check by waking every 10 ms, and brokers with callbacks call `tick`,
+//! but a future runs only when it is woken. One thread per process therefore wakes futures every 10 ms. This thread
+//! exists only while some tracker with futures has set bytes aside, and is thereby blocking a request that would fit.
 //!
 //! The thread only calls wakers. The task that then polls a future runs the tracker's wake-ups. So no request's
 //! callback runs on this thread, and the thread never drops the last pointer to a tracker, which would call the
@@ -17,15 +17,15 @@
 //!    otherwise become the last one.
 //! 2. The timer's lock is taken before a tracker's lock, and wakers run under neither.
 
-use super::callback::call_broker;
-use super::fairness::SHORTEST_STALL;
+use super::callback_panics::call_broker;
+use super::grant_order::Waiters;
+use super::large_reservations::SHORTEST_STALL;
 use super::search_keys::FUTURE;
-use super::waiters::Waiters;
 use crate::memory::Shared;
 use crate::sync::signals::without_signals;
 use crate::sync::{Mutex, lock};
 use crate::usage::counter::Wakeups;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 use std::collections::BTreeMap;
 use std::task::Waker;
 

@@ -1,6 +1,6 @@
 //! Starts and joins the threads of a pool, in all three languages.
 
-use super::workers::Workers;
+use super::workers_and_timeouts::Workers;
 use crate::memory::{Heap, Shared};
 use crate::sync::signals::without_signals;
 use crate::sync::{Mutex, lock};

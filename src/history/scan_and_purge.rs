@@ -1,6 +1,7 @@
 //! Reads the record of one live message, or iterates over all records for a restart, a replica or a purge.
 
-use super::{Entry, History, Key, not_found};
+use super::erase_and_forget::not_found;
+use super::{Entry, History, Key};
 use crate::error::Result;
 
 /// A copy of what the history stores for a live or remembered message.
@@ -23,6 +24,13 @@ pub struct Record {
 pub struct Position(pub Option<Entry>);
 
 impl History {
+    /// Returns the next live message after `after` in insertion order, or the first one if `after` is `None`. `after`
+    /// itself need not be live any more.
+    #[inline]
+    pub fn next(&self, after: Option<Entry>) -> Option<Entry> {
+        self.log.next_live(after)
+    }
+
     /// Returns the record of a live message.
     ///
     /// # Errors

@@ -18,7 +18,8 @@
 //! attempt lasts long enough to see the slow consumer release memory (`next_backoff`).
 //!
 //! This file only decides. It runs under the tracker's lock, receives [`Facts`] and the time, and returns a
-//! [`Decision`]. `waiters.rs` applies the decision to `Counter::allowance`, which reservations check without the lock.
+//! [`Decision`]. `grant_order.rs` applies the decision to `Counter::allowance`, which reservations check without the
+//! lock.
 //!
 //! # Invariants
 //! 1. Outside a cooldown, only a bounded number of bytes overtakes the first reservation, so it is granted if consumers
@@ -29,7 +30,7 @@
 //! 3. Stalls alone never raise the timeout above `LONGEST_GUESS`, and a longer timeout that was learned from a slow
 //!    consumer lasts for at most two attempts after that consumer has hung.
 
-use super::request::{Request, Requester};
+use super::request_state::{Request, Requester};
 use super::search_keys::NO_NEED;
 use super::small_queues::{self, ChildUsage, SmallQueues};
 use crate::sync::{Instant, Ordering::Relaxed};

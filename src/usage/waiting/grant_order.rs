@@ -2,8 +2,9 @@
 //!
 //! A request can be blocked by any level, but only a release at the blocking level can help it. The request is
 //! therefore queued only there, although it is registered at all of its levels. `update` selects the oldest queued
-//! request that can proceed, subject to `fairness.rs`. If no request can proceed, `update` computes the usage at which
-//! that can change, and this usage becomes the counter's lower bound. The tracker's lock guards all of this state.
+//! request that can proceed, subject to `large_reservations.rs`. If no request can proceed, `update` computes the usage
+//! at which that can change, and this usage becomes the counter's lower bound. The tracker's lock guards all of this
+//! state.
 //!
 //! # Invariants
 //! 1. After `update`, one of three things is true:
@@ -15,26 +16,24 @@
 //!    one with the newest request then wakes by itself within 10 ms (`set_alarm`), and checks whether the first
 //!    reservation in line has stalled.
 
-use super::fairness::{Decision, Facts, Fairness, Now, Timing};
-use super::goal::Goal;
-use super::request::{Request, Requester};
+use super::blocked_threads::COALESCING_DIVISOR;
+use super::large_reservations::{Decision, Facts, Fairness, Now, Timing};
+use super::request_state::{Request, Requester};
 use super::search_keys::{
     ADMIT, COALESCING, FOR_SPACE, FUTURE, Keys, LOW_WATERMARK, NO_NEED, NO_PLACE, QUEUED, SLEEPER,
 };
 use super::small_queues::ChildUsage;
 use super::timer_thread::Subscription;
 use super::treap::{Node, Treap};
+use super::wait_conditions::Goal;
 use crate::memory::{Empty, Heap, Shared};
-use crate::sync::{self, Ordering::Relaxed};
+use crate::sync;
+use crate::sync::Ordering::Relaxed;
 use crate::usage::counter::Counter;
 use crate::usage::counter::percent::{NEVER, lowest_usage_at, percent_of};
 use crate::usage::paging::window_shrinking::GracePeriod;
 use std::num::NonZeroU64;
 use std::time::Duration;
-
-/// A context switch costs more than handling a message. So during its first 10 ms of sleep, a thread is woken only once
-/// 1/64 of the limit is free, which lets the thread publish many messages before it blocks again.
-const COALESCING_DIVISOR: i64 = 64;
 
 /// The result of `Waiters::update`.
 pub(super) struct Plan {
@@ -88,8 +87,8 @@ impl Empty for Waiters {
     }
 
     /// Whether `Usage::trim` may free this struct to save memory. Having no request is not enough. A cooldown
-    /// (`fairness.rs`) may be running, and would be lost. And the thread that unregistered the last request may still
-    /// need this struct to update `fairness` and to call `timer::unsubscribe`.
+    /// (`large_reservations.rs`) may be running, and would be lost. And the thread that unregistered the last request
+    /// may still need this struct to update `fairness` and to call `timer::unsubscribe`.
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.was_listed()
     }
@@ -256,7 +255,7 @@ impl Waiters {
         }
     }
 
-    /// Makes one thread that is blocked here wake within 10 ms and run the wake-ups (`wait` in `lifecycle.rs`), even if
+    /// Makes one thread that is blocked here wake within 10 ms and run the wake-ups (`blocked_threads.rs`), even if
     /// no memory is released. It picks the thread with the newest request, and does nothing if no thread is blocked.
     pub fn set_alarm(&self) {
         if let Some(node) = self.requests.newest(|keys| keys.has(SLEEPER)) {

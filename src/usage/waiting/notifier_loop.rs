@@ -14,15 +14,14 @@
 //!    notifier gives up its role and checks for more work in one critical section of the tracker's lock, so it cannot
 //!    miss work that those calls have left.
 
-use super::callback::call_broker;
-use super::lifecycle::EndResult;
-use super::listener::Listener;
+use super::callback_panics::call_broker;
+use super::grant_order::Plan;
+use super::submit_and_grant::EndResult;
 use super::timer_thread;
-use super::waiters::Plan;
 use crate::memory::Shared;
 use crate::sync::{self, MutexGuard, Ordering::*, tsan};
 use crate::usage::counter::{Interest, Wakeups};
-use crate::usage::tracker::{Locked, Usage};
+use crate::usage::tracker_fields::{Locked, Usage};
 use std::num::NonZeroU64;
 
 /// The exact usage and the pending work of a tracker, at the moment when its bounds were updated.
@@ -154,27 +153,6 @@ impl Shared<Usage> {
             waiters.waking.take_if(|waking| waking.get() == ticket);
         }
         (locked, wakeups)
-    }
-
-    /// Replaces the listener. If another thread is running the old one, this waits for that call to return, so that the
-    /// broker can then free whatever the listener uses.
-    pub(in crate::usage) fn set_listener(&self, listener: Option<Listener>) -> Wakeups {
-        let mut locked = self.lock();
-        let old = std::mem::replace(&mut locked.listener, listener);
-        let (Snapshot { usage, .. }, wakeups) = self.update_and_invalidate(&mut locked, None);
-        if let Some(new) = &mut locked.listener {
-            new.reported = self.counter.step_at(usage).start as i32;
-        }
-        let listener_sequence = locked.listener_sequence;
-        while listener_sequence % 2 == 1
-            && locked.listener_sequence == listener_sequence
-            && locked.notifier != Some(sync::thread_number())
-        {
-            locked = sync::wait(&self.changed, locked, None);
-        }
-        drop(locked);
-        drop(old);
-        wakeups
     }
 
     /// Checks whether the first reservation in this level's line has stalled, and records that the broker calls `tick`.

@@ -8,12 +8,12 @@
 //! 4. `summary` is set under that lock, together with the outcome, and so before the callback runs or the waker is
 //!    woken.
 
-use super::fairness::SHORTEST_STALL;
-use super::goal::Goal;
+use super::large_reservations::SHORTEST_STALL;
+use super::wait_conditions::Goal;
 use crate::error::{Error, Result};
 use crate::memory::{Heap, Keeper, Shared};
 use crate::sync::{self, AtomicU8, AtomicUsize, Condvar, Instant, Mutex, Ordering::*, tsan};
-use crate::usage::tracker::{Usage, full};
+use crate::usage::tracker_fields::{Usage, full};
 use allocator_api2::boxed::Box;
 use std::task::Waker;
 
@@ -89,15 +89,15 @@ pub(in crate::usage) struct Request {
     pub callback: Option<Callback>,
     /// `WAITING`, `GRANTED` or `FAILED`, so that cursors and futures can poll the outcome without taking the lock.
     summary: AtomicU8,
-    state: Mutex<State>,
-    changed: Condvar,
+    pub(super) state: Mutex<State>,
+    pub(super) changed: Condvar,
 }
 
-struct State {
-    outcome: Option<Outcome>,
-    stage: Stage,
+pub(super) struct State {
+    pub(super) outcome: Option<Outcome>,
+    pub(super) stage: Stage,
     /// When the sleeping thread has to wake by itself and run the wake-ups of its trackers.
-    alarm: Option<Instant>,
+    pub(super) alarm: Option<Instant>,
     /// The waker of a future. It is taken out to wake the task.
     waker: Option<Waker>,
 }
@@ -224,27 +224,6 @@ impl Request {
             state.stage = Stage::Published;
         }
         state.outcome
-    }
-
-    /// Blocks until the request has an outcome, its alarm is due or the deadline has passed.
-    pub fn sleep(&self, deadline: Option<Instant>) -> Option<Outcome> {
-        let mut state = sync::lock(&self.state);
-        state.stage = Stage::Sleeping;
-        while state.outcome.is_none()
-            && let until = state.alarm.into_iter().chain(deadline).min()
-            && until.is_none_or(|until| sync::now() < until)
-        {
-            state = sync::wait(&self.changed, state, until);
-        }
-        (state.stage, state.alarm) = (Stage::Running, None);
-        state.outcome
-    }
-
-    pub fn set_alarm(&self) {
-        if let alarm @ None = &mut sync::lock(&self.state).alarm {
-            *alarm = Some(sync::now() + SHORTEST_STALL);
-            self.changed.notify_all();
-        }
     }
 
     /// Sets the outcome, and returns the stage until then and the waker that the caller has to wake. Returns `None` if

@@ -3,20 +3,20 @@
 //! A cursor or a future can be dropped at any time, even while another thread grants its request. To keep the granted
 //! bytes from leaking, they belong to the handle until `take` transfers them, and dropping the handle releases them.
 
-use super::goal::Goal;
-use super::pin::OwnRequest;
-use super::request::{Outcome, Request, Requester};
+use super::request_state::{Outcome, Request, Requester};
+use super::tracker_pin::OwnRequest;
+use super::wait_conditions::Goal;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::usage::counter::Wakeups;
-use crate::usage::tracker::Usage;
+use crate::usage::tracker_fields::Usage;
 
 /// A handle that cancels its request on drop. If the request was granted and `take` has not been called, dropping the
 /// handle releases the bytes.
 ///
 /// Dropping the handle never waits for a callback on another thread, which may be blocked on a lock that the caller
 /// holds. The cursor or future must keep its own pointer to the tracker for longer than this handle, because the handle
-/// uses the tracker without pinning it (`OwnRequest` in `pin.rs`).
+/// uses the tracker without pinning it (`OwnRequest` in `tracker_pin.rs`).
 pub(crate) struct Pending {
     request: OwnRequest,
     /// Whether `take` has transferred the granted bytes to its caller.

@@ -11,15 +11,17 @@
 //! 2. No thread holds the locks of two trackers at once. `mod.rs` has the whole lock order.
 
 use super::counter::{Counter, Wakeups};
+use super::listener::Listener;
 use super::paging::reserve_pool::Cursors;
 use super::paging::shortage::Groups;
 use super::paging::window_shrinking::WindowShrinking;
-use super::waiting::fairness::Timing;
+use super::waiting::Waiters;
+use super::waiting::large_reservations::Timing;
 use super::waiting::small_queues::Peaks;
-use super::waiting::{Listener, Waiters};
 use crate::error::{Error, Result};
 use crate::memory::{ALIGNED_SIZE, Heap, OnDemand, Shared};
-use crate::sync::{self, AtomicBool, AtomicU8, AtomicU32, Condvar, Mutex, MutexGuard, Ordering::Relaxed};
+use crate::sync::Ordering::Relaxed;
+use crate::sync::{self, AtomicBool, AtomicU8, AtomicU32, Condvar, Mutex, MutexGuard};
 use std::mem::offset_of;
 use std::time::Duration;
 
@@ -88,7 +90,7 @@ pub struct Usage {
     pub(super) exemptions: AtomicU32,
     pub(crate) cursors: Cursors,
     /// How many pins keep this tracker and its allocator alive. A thread takes one when it reaches this tracker through
-    /// a parent, for example to grant a request that was made here and is queued there: see `waiting/pin.rs`.
+    /// a parent, for example to grant a request that was made here and is queued there: see `waiting/tracker_pin.rs`.
     pub(super) pins: AtomicU32,
     /// Whether any `admit` request waits here (`waiting/admit_order.rs`). The flag is written under the tracker's lock.
     /// `must_queue` in `backpressure.rs` reads it without the lock, to keep a new asynchronous `admit` from overtaking
@@ -213,7 +215,7 @@ impl Usage {
     }
 
     /// Frees the `Waiters` to save memory. Groups do this for idle queues. The struct stays if a request, a cooldown
-    /// (`waiting/fairness.rs`) or the timer thread (`waiting/timer_thread.rs`) still needs it.
+    /// (`waiting/large_reservations.rs`) or the timer thread (`waiting/timer_thread.rs`) still needs it.
     pub(crate) fn trim(&self) {
         let _dropped_after_the_lock = self.lock().waiters.take_if_empty();
     }

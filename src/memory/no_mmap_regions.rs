@@ -1,4 +1,5 @@
-//! Replaces `regions.rs` in the portable build, which systems other than Linux use. Rust's allocator serves all blocks.
+//! Replaces `mmap_regions.rs` in the portable build, which systems other than Linux use. Rust's allocator serves all
+//! blocks.
 
 use std::ptr::NonNull;
 
@@ -15,7 +16,7 @@ impl Regions {
     }
 
     /// # Safety
-    /// This stub is always safe to call. It is `unsafe` only to match the signature in `regions.rs`.
+    /// This stub is always safe to call. It is `unsafe` only to match the signature in `mmap_regions.rs`.
     pub(super) unsafe fn free(&mut self, _block: NonNull<u8>) -> bool {
         false
     }

@@ -12,7 +12,7 @@
 //! 2. An open slot is in its connection's bucket until that connection is closed.
 //! 3. A slot that is not `Waiting` is in the list for its state: `writes`, `answers`, or its original's `copies`.
 
-use super::lists::{Kind, Links, List, Slots};
+use super::slot_lists::{Kind, Links, List, Slots};
 use super::{Answer, NO_KEY, Outcome, Publish};
 use crate::error::{Error, Result};
 use crate::history::{Element, Key, KeyHash, Slab};

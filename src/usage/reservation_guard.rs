@@ -5,7 +5,7 @@
 //! released once.
 
 use super::amount;
-use super::tracker::Usage;
+use super::tracker_fields::Usage;
 use crate::error::{Error, Result, messages};
 use crate::memory::Shared;
 use std::borrow::Cow;
@@ -213,7 +213,7 @@ impl From<AcquireError> for Error {
     fn from(error: AcquireError) -> Error {
         match error {
             AcquireError::Full { limit } | AcquireError::TooLarge { limit } => {
-                super::tracker::full(limit as i64)
+                super::tracker_fields::full(limit as i64)
             }
             AcquireError::Other(error) => error,
         }

@@ -10,9 +10,9 @@
 //! child, as a database pins a buffer page; this is unrelated to `std::pin`. The call that closes the tracker, or that
 //! removes its last child or cursor afterwards, waits until the pins of other threads are released.
 //!
-//! `attempt` and `end` (`lifecycle.rs`) require an [`Access`], which only this file creates, so the compiler checks
-//! that their caller either owns the request or holds a pin. Two further rules are not checked: only `end` may set the
-//! outcome with `Request::decide`, and only `end` and the request's creator may call `unregister`.
+//! `attempt` and `end` (`submit_and_grant.rs`) require an [`Access`], which only this file creates, so the compiler
+//! checks that their caller either owns the request or holds a pin. Two further rules are not checked: only `end` may
+//! set the outcome with `Request::decide`, and only `end` and the request's creator may call `unregister`.
 //!
 //! # Invariants
 //! 1. A thread pins a tracker only while that tracker cannot finish closing. That is the case while the thread holds:
@@ -24,12 +24,12 @@
 //! 3. `unpin` drops its pointer to the tracker and decrements `pins` in one critical section of the root's lock. The
 //!    closing thread reads `pins` under the same lock, so it cannot continue between those two steps.
 
-use super::request::Request;
+use super::request_state::Request;
 use crate::error::Result;
 use crate::memory::Shared;
 use crate::sync::{self, AddressSet, MutexGuard, Ordering::*, thread_local};
 use crate::usage::counter::Wakeups;
-use crate::usage::tracker::{Locked, Usage};
+use crate::usage::tracker_fields::{Locked, Usage};
 use std::ops::Deref;
 
 /// A request that this thread may grant or end, because its tracker cannot be destroyed meanwhile.
@@ -101,7 +101,7 @@ impl Shared<Usage> {
     /// Afterwards, runs the wake-ups from the pinned tracker up to, but not including, `self`. For example, if `self`
     /// is the root and the request is from a tenant's queue, it runs those of the queue and the tenant. The returned
     /// `Wakeups` tell the caller whether to run those of `self` and its parents.
-    pub(super) fn with_origin_pinned<T>(
+    pub(in crate::usage) fn with_origin_pinned<T>(
         &self,
         locked: MutexGuard<'_, Locked>,
         request: Shared<Request>,

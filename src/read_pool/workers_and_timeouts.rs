@@ -17,8 +17,8 @@
 //!    reads, and leaves the inherited ones alone, because completing them would run the parent's callbacks.
 
 use super::Stats;
-use super::read::{Query, Read, Reply};
-use super::schedule::{MAX_STRIKES, ReaderId, Request, Schedule};
+use super::schedule_and_backoff::{MAX_STRIKES, ReaderId, Request, Schedule};
+use super::type_erasure::{Query, Read, Reply};
 use crate::error::Error;
 use crate::group::Inbox;
 use crate::memory::Shared;

@@ -18,25 +18,21 @@
 //! 2. The bytes are charged before a request is granted, so a woken producer never has to compete for them again. If
 //!    another outcome wins the race, the thread that charged them subtracts them.
 
-use super::callback::call_broker;
-use super::fairness::SHORTEST_STALL;
-use super::goal::Goal;
-use super::pin::{Access, OwnRequest};
-use super::request::{Doom, Outcome, Request, Requester, Stage};
+use super::callback_panics::call_broker;
+use super::grant_order::Waiters;
+use super::large_reservations::SHORTEST_STALL;
+use super::request_state::{Doom, Outcome, Request, Requester, Stage};
 use super::search_keys::{FOR_SPACE, Keys, QUEUED};
 use super::timer_thread;
+use super::tracker_pin::{Access, OwnRequest};
 use super::treap::{Node, Removed};
-use super::waiters::Waiters;
+use super::wait_conditions::Goal;
 use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, OnDemand, Shared};
 use crate::sync::{self, Ordering::*};
-use crate::usage::Submitted;
 use crate::usage::counter::Wakeups;
 use crate::usage::hierarchy::Charge;
-use crate::usage::tracker::{Usage, full};
-use allocator_api2::boxed::Box;
-use allocator_api2::unsize_box;
-use std::cell::Cell;
+use crate::usage::tracker_fields::{Usage, full};
 use std::time::Duration;
 
 /// Whether a call of `attempt` or `end` has ended the request, that is, has set its outcome.
@@ -52,86 +48,9 @@ pub(in crate::usage) enum EndResult {
     WokeThread,
 }
 
-/// Tells the caller of an asynchronous method whether the outcome is known now or will be delivered later.
-pub(super) enum Answer {
-    /// The request was granted or has failed during the call, so its callback will not run.
-    Now(Outcome),
-    Later,
-}
-
-/// Making and cancelling requests.
 impl Shared<Usage> {
-    /// Makes a request, and blocks the calling thread until the request ends or times out.
-    pub(crate) fn wait(&self, goal: Goal, timeout: Option<Duration>) -> Result<()> {
-        let request = self.submit(Request::new(self, goal, Requester::Broker, None))?;
-        let deadline = timeout.and_then(|timeout| request.since.checked_add(timeout));
-        loop {
-            if let Some(outcome) = request.sleep(deadline) {
-                self.run_wakeups(request.access().unregister());
-                return outcome.result();
-            }
-            // `sleep` has returned without an outcome. It does so at the deadline, 10 ms after the request was made,
-            // and within 10 ms of `Waiters::set_alarm`. Queue the request again without `COALESCING`, so that it no
-            // longer waits for 1/64 of the limit to be free. Then force the wake-ups, which grant the request if it
-            // fits, and check whether the first reservation in line has stalled.
-            let mut wakeups = Wakeups::NotNeeded;
-            for level in self.path() {
-                let child_usage = self.child_usage(level, goal);
-                if let Some(waiters) = level.lock().waiters.get_mut()
-                    && waiters.is_queued(request.ticket)
-                {
-                    waiters.queue(&request, level.counter.limit(), false, child_usage);
-                    wakeups |= level.counter.require_wakeups();
-                }
-            }
-            self.run_wakeups(wakeups);
-            if deadline.is_some_and(|deadline| sync::now() >= deadline) {
-                let (_, wakeups) = request.access().end(Outcome::TimedOut);
-                self.run_wakeups(wakeups);
-            }
-        }
-    }
-
-    /// Makes a request with a callback, which never runs if the request is granted immediately. `store_ticket` receives
-    /// the ticket before any thread can run the callback.
-    pub(crate) fn call_back(
-        &self,
-        goal: Goal,
-        callback: impl Fn(Result<()>) + Send + Sync + 'static,
-        store_ticket: impl FnOnce(u64),
-    ) -> Result<Submitted> {
-        let request =
-            self.with_callback(goal, Requester::Broker, move |outcome| callback(outcome.result()))?;
-        match self.submit_async(request, store_ticket)? {
-            (request, Answer::Later) => Ok(Submitted::Waiting(request.ticket)),
-            (_, Answer::Now(outcome)) => outcome.result().map(|()| Submitted::Done),
-        }
-    }
-
-    pub(super) fn with_callback(
-        &self,
-        goal: Goal,
-        requester: Requester,
-        callback: impl Fn(Outcome) + Send + Sync + 'static,
-    ) -> Result<Request> {
-        let callback = Box::try_new_in(callback, self.heap().clone()).map_err(|_| Error::NoMemory)?;
-        Ok(Request::new(self, goal, requester, Some(unsize_box!(callback))))
-    }
-
-    /// Submits a request whose outcome goes to a callback or a waker, and returns without blocking.
-    pub(super) fn submit_async(
-        &self,
-        request: Request,
-        store_ticket: impl FnOnce(u64),
-    ) -> Result<(OwnRequest, Answer)> {
-        let request = self.submit(request)?;
-        let Some(outcome) = request.publish(store_ticket) else { return Ok((request, Answer::Later)) };
-        self.run_wakeups(request.access().unregister());
-        Ok((request, Answer::Now(outcome)))
-    }
-
     /// Registers a request at all levels, and then either grants or queues it.
-    fn submit(&self, request: Request) -> Result<OwnRequest> {
+    pub(super) fn submit(&self, request: Request) -> Result<OwnRequest> {
         let request = OwnRequest::new(request)?;
         for level in self.path() {
             if let Err(error) = level.register(request.share(), level.heap()) {
@@ -148,153 +67,6 @@ impl Shared<Usage> {
         };
         self.run_wakeups(wakeups);
         Ok(request)
-    }
-
-    /// Completes the broker's low-watermark notifications at this tracker whose watermarks are exceeded by at most
-    /// `paging_bytes`. New notifications that their callbacks request have to wait for the next call.
-    pub(crate) fn waive_low_watermarks(&self, paging_bytes: u64) {
-        let (mut next, end) = (0, sync::next_number());
-        let is_waived = |request: &Request| {
-            let Goal::Below(percent) = request.goal else { return false };
-            request.requester == Requester::Broker
-                && request.origin.is_same(self)
-                && self.bytes_above(percent as u32) <= paging_bytes
-        };
-        loop {
-            let locked = self.lock();
-            let older = locked.waiters.registered_from(next).take_while(|it| it.ticket < end);
-            let Some(request) = { older }.find(|it| is_waived(it)).cloned() else { return };
-            next = request.ticket + 1;
-            let (_, wakeups) = self.with_origin_pinned(locked, request, |it| it.end(Outcome::Granted));
-            self.run_wakeups(wakeups);
-        }
-    }
-
-    /// Implements [`cancel`](Self::cancel). If another thread has already ended the request, this waits until the
-    /// request's callback has returned, so that the broker can then free whatever the callback uses.
-    pub(in crate::usage) fn cancel_request(&self, ticket: u64) -> Result<()> {
-        let locked = self.lock();
-        let (ending, wakeups) =
-            match locked.waiters.get(ticket).filter(|it| it.requester == Requester::Broker).cloned() {
-                Some(request) => {
-                    self.with_origin_pinned(locked, request, |request| request.end(Outcome::Cancelled))
-                }
-                None => {
-                    drop(locked);
-                    (EndResult::NotEnded, Wakeups::Needed)
-                }
-            };
-        self.run_wakeups(wakeups);
-        if ending != EndResult::NotEnded {
-            return Ok(());
-        }
-        self.wait_while(|waiters| {
-            waiters.get(ticket).is_some_and(|request| request.is_ending_on_another_thread())
-        });
-        Err(Error::NotFound { argument: "ticket", value: ticket })
-    }
-}
-
-sync::thread_local! {
-    /// This thread's unfinished calls of `end_all`. On fibers, they can finish in any order.
-    static END_ALL_CALLS: Cell<usize> = Cell::default();
-}
-
-/// Whether this thread is already inside `end_all`, which means that the current call comes from a callback, or from
-/// another fiber while a callback is suspended.
-fn is_ending_all() -> bool {
-    END_ALL_CALLS.with(Cell::get) > 0
-}
-
-/// The methods behind `stop`, `set_limit` and `close`, each of which can end many waiting requests at once.
-impl Shared<Usage> {
-    pub(in crate::usage) fn stop_requests(&self) {
-        let was_stopped = std::mem::replace(&mut self.lock().is_stopped, true);
-        // `end_all` runs callbacks, which may call `stop` again. Such a nested call can skip the scan, because the
-        // first `stop` fails all existing requests, and a stopped tracker accepts no new ones.
-        if !(was_stopped && is_ending_all()) {
-            self.end_all(Doom::Stop, |_| Some(Outcome::Stopped));
-        }
-    }
-
-    /// Changes the limit, and fails the broker's reservations that are now too large. The requests of cursors get
-    /// `Outcome::AskAgain`, because a cursor computes its `Goal` from the limit, and so has to make a new request.
-    pub(in crate::usage) fn change_limit(&self, limit: i64) {
-        let mut locked = self.lock();
-        if self.counter.limit() == limit {
-            return;
-        }
-        let mut wakeups = self.counter.configure(|counter| counter.limit.store(limit, Relaxed));
-        self.counter.allowance.fetch_min(limit / 2, Relaxed);
-        wakeups |= self.update_and_invalidate(&mut locked, None).1;
-        self.cursors.note_new_limit();
-        let changed_at = sync::next_number();
-        drop(locked);
-        self.run_wakeups(wakeups);
-        self.end_all(Doom::NewLimit, |request| match request.requester {
-            _ if request.ticket > changed_at => None,
-            Requester::Broker | Requester::Future => {
-                request.goal.exceeds(limit).then_some(Outcome::TooLarge(limit))
-            }
-            Requester::Cursor { .. } => Some(Outcome::AskAgain),
-        });
-    }
-
-    /// Fails the requests that were made at this tracker with `Outcome::Stopped`; those of its children keep waiting.
-    /// This runs in `close`, and when the last pointer to the tracker is dropped.
-    pub(in crate::usage) fn end_own_requests(&self) {
-        self.end_all(Doom::Close, |request| request.origin.is_same(self).then_some(Outcome::Stopped));
-    }
-
-    /// Ends every registered request for which `outcome_of` returns an outcome.
-    ///
-    /// This takes two passes. The first, under the tracker's lock, calls `Request::doom` on each of these requests,
-    /// after which `attempt` will not grant them. The second ends them one by one. Without the first pass, ending one
-    /// request could free memory, and some thread could grant that memory to a request that was meant to fail.
-    ///
-    /// The second pass runs callbacks, which may call `end_all` again, for example through `stop`. If the first pass of
-    /// such a nested call changes nothing, that call leaves the requests to the outer one, which bounds the recursion.
-    /// A call on another thread always makes the second pass itself, because the outer call may be blocked in a
-    /// callback that waits for that thread.
-    fn end_all(&self, doom: Doom, outcome_of: impl Fn(&Request) -> Option<Outcome>) {
-        let mut has_doomed = false;
-        for request in self.lock().waiters.registered_from(0).filter(|request| outcome_of(request).is_some())
-        {
-            has_doomed |= request.doom(doom);
-        }
-        if !has_doomed && is_ending_all() {
-            return;
-        }
-        END_ALL_CALLS.with(|calls| calls.update(|calls| calls + 1));
-        let (mut next, mut wakeups) = (0, Wakeups::NotNeeded);
-        loop {
-            let locked = self.lock();
-            let mut doomed = locked.waiters.registered_from(next).filter(|request| request.is_doomed(doom));
-            let Some((outcome, request)) = doomed.find_map(|it| Some((outcome_of(it)?, it.clone()))) else {
-                break;
-            };
-            drop(doomed);
-            next = request.ticket + 1;
-            wakeups |= self.with_origin_pinned(locked, request, |request| request.end(outcome)).1;
-        }
-        END_ALL_CALLS.with(|calls| calls.update(|calls| calls - 1));
-        self.run_wakeups(wakeups);
-    }
-
-    /// Waits until no other thread is running the callback of a request that was made at this tracker. `close` calls
-    /// this after `end_own_requests`, and waits only for the requests on which that method has set `Doom::Close`.
-    pub(in crate::usage) fn join_own_callbacks(&self) {
-        let is_own = |request: &Request| request.origin.is_same(self) && request.is_doomed(Doom::Close);
-        let mut from = 0;
-        self.wait_while(|waiters| {
-            let Some(ending) =
-                waiters.registered_from(from).find(|it| is_own(it) && it.is_ending_on_another_thread())
-            else {
-                return false;
-            };
-            from = ending.ticket;
-            true
-        });
     }
 }
 
@@ -486,7 +258,7 @@ impl Access<'_> {
 
     /// Sets the request's outcome, unless the request already has one. For any outcome but `Cancelled`, this method
     /// then wakes the request's thread or task, or runs its callback.
-    pub(super) fn end(self, outcome: Outcome) -> (EndResult, Wakeups) {
+    pub(in crate::usage) fn end(self, outcome: Outcome) -> (EndResult, Wakeups) {
         let Some((stage, waker)) = self.decide(outcome) else {
             return (EndResult::NotEnded, Wakeups::NotNeeded);
         };
@@ -510,7 +282,7 @@ impl Access<'_> {
         (EndResult::Unregistered, wakeups)
     }
 
-    fn unregister(self) -> Wakeups {
+    pub(super) fn unregister(self) -> Wakeups {
         self.origin.unregister(&self, Some(sync::now() - self.since))
     }
 }
