@@ -131,7 +131,7 @@ impl<S: Store> Group<S> {
         // The second invariant of `reclaim/mod.rs`
         let is_swept = self.reclaim.will_sweep(slot);
         assert!(is_swept || queue.cursor.first_kept().is_none(), "a kept body is forgotten");
-        // The first invariant of `reclaim/allowance.rs`
+        // The first invariant of `reclaim/requeue_allowance.rs`
         assert!(is_swept || !queue.is_counting_sweeps(), "a requeue never expires");
     }
 }

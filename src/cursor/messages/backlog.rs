@@ -9,6 +9,7 @@
 //! be cached behind the backlog, so there can be several ranges with cached messages between them. A broker
 //! may also recover any number of ranges, so neither reading the first nor counting messages may visit all of them.
 
+use crate::cursor::recovery::check_count;
 use crate::cursor::store::END;
 use crate::error::{Error, Result, messages};
 use crate::memory::{Heap, reserve_one};
@@ -38,18 +39,6 @@ impl Range {
     pub fn sequences(&self) -> u64 {
         self.last - self.first + 1
     }
-}
-
-/// Checks that a recovered range with this many sequence numbers can hold the messages that the broker has counted.
-pub(crate) fn check_count(messages: u64, sequences: u64) -> Result<()> {
-    if messages <= sequences {
-        return Ok(());
-    }
-    Err(Error::Invalid {
-        argument: "messages",
-        value: messages.into(),
-        expected: messages::COUNT_WITHIN_RANGE,
-    })
 }
 
 /// A point between two consecutive messages of the queue. Sequence numbers may have gaps, so a single number would

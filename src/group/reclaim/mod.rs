@@ -7,8 +7,8 @@
 //! otherwise *keeps* it. The shortage may come after the consumer has hung, from any thread and at any tracker above
 //! the queue, so the group polls for it: a periodic *sweep* applies the same test to each queue with kept bodies.
 //! A sweep also releases them below the reclaim percentage, if a reservation still waits after the evictions.
-//! `sent_bodies.rs` implements this, and `allowance.rs` makes the one exception, in which `sent` leaves a release to the
-//! sweep.
+//! `sent_bodies.rs` implements this, and `requeue_allowance.rs` makes the one exception, in which `sent` leaves a
+//! release to the sweep.
 //!
 //! **Credit.** `unused_credit.rs` takes that protection from an idle queue.
 //!
@@ -17,7 +17,7 @@
 //!    Every call that ends a sent delivery either returns the body if there is one, leaves it with the group, or fails.
 //! 2. Every queue with a kept body is in the sweep's list. Debug builds check this in `call.rs`.
 
-pub(super) mod allowance;
+pub(super) mod requeue_allowance;
 mod sent_bodies;
 mod unused_credit;
 

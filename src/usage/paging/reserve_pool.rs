@@ -43,7 +43,7 @@ pub(crate) struct Cursors {
     pub number: AtomicU32,
     /// How many of the cursors do not lend their fair share.
     pub keeping_share: AtomicU32,
-    /// How many of their queues have recently requeued a message (`group/reclaim/allowance.rs`).
+    /// How many of their queues have recently requeued a message (`group/reclaim/requeue_allowance.rs`).
     pub requeuing: AtomicU32,
     limit_changes: AtomicU32,
     pool: OnceLock<Shared<Pool>>,
