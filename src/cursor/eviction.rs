@@ -12,6 +12,28 @@ pub(crate) struct Evicted {
     pub bytes: u64,
 }
 
+impl<S: Store> Cursor<S> {
+    /// Evicts committed messages from the cache, newest first, until their total size is at least `bytes` or none is
+    /// left, and returns that size.
+    ///
+    /// They keep their positions and redelivery counts, and are read from the store again. Their bytes first repay what
+    /// the queue has borrowed, so a waiting reservation gets only the rest. The call also releases any memory that is
+    /// reserved for a pull which has not come.
+    pub fn evict(&mut self, bytes: u64) -> u64 {
+        self.call(Notify::IfReady, |cursor| {
+            if bytes > 0 && cursor.waiter.has_outcome() {
+                cursor.stop_wanting_memory();
+            }
+            let freed = cursor.evict_newest(bytes, 0);
+            cursor.account.release(freed);
+            if freed > 0 {
+                cursor.consumers.note_external_eviction();
+            }
+            freed
+        })
+    }
+}
+
 /// The methods that return a number of bytes leave it to their caller to release those bytes.
 impl<S: Store> Cursor<S> {
     /// Evicts the newest messages whose sequence number is above `after`, until `bytes` are free or none is left.

@@ -276,13 +276,6 @@ impl<S: Store> Cursor<S> {
         self.call(Notify::IfReady, |cursor| window_shrinking::leave_fifo_half(&mut cursor.account));
     }
 
-    /// Requeues a message without counting a redelivery.
-    pub(crate) fn put_back(&mut self, sequence: u64) -> Result<()> {
-        self.try_call(Notify::IfReady, |cursor| {
-            cursor.cache.put_back(sequence).map(|returned| cursor.note_returned(returned))
-        })
-    }
-
     /// Records that a message in flight was sent, and keeps its body.
     #[inline(always)]
     pub(crate) fn mark_sent(&mut self, sequence: u64) -> Result<()> {
@@ -305,16 +298,6 @@ impl<S: Store> Cursor<S> {
                 Ok(())
             },
         )
-    }
-
-    /// Requeues each message that is in flight, and returns their number.
-    pub(crate) fn requeue_all(&mut self) -> u64 {
-        let count = self.cache.in_flight_count() as u64;
-        self.call(Notify::IfReady, |cursor| {
-            let returned = cursor.cache.requeue_all();
-            cursor.note_returned(returned);
-        });
-        count
     }
 
     /// Requeues all in-flight messages, so that dropping the cursor discards their bodies too. Like the drop, this

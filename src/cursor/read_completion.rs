@@ -22,6 +22,12 @@ struct Cached {
 }
 
 impl<S: Store> Cursor<S> {
+    /// Completes a background read, for which the store has returned [`FETCH_STARTED`](super::FETCH_STARTED), with its
+    /// messages or its error code. See [`group::Group::fetched`](crate::group::Group::fetched).
+    pub fn fetched(&mut self, page: std::result::Result<&[Message], i32>) -> Result<()> {
+        self.complete_read(page.map_err(Error::Store)).map(drop)
+    }
+
     /// Completes the read that the store has run in the background.
     pub(super) fn finish_background_read(&mut self, page: Result<&[Message]>) -> Result<()> {
         let read = self.read_state.take_read()?;

@@ -1,12 +1,62 @@
 //! Removes messages that have expired, were aborted or were purged, and keeps their rows out of later reads.
 
 use super::accounting::window_shrinking;
+use super::call::Notify;
 use super::messages::aborted_or_purged::Span;
 use super::messages::entries::Body;
+use super::not_found;
 use super::store::END;
 use super::{Cursor, Message, Store};
+use crate::error::Result;
 
 impl<S: Store> Cursor<S> {
+    /// Removes an uncommitted message that will never be stored. See
+    /// [`owning::Group::aborted`](crate::owning::Group::aborted).
+    pub fn aborted(&mut self, sequence: u64) -> Result<()> {
+        self.try_call(Notify::IfReady, |cursor| {
+            let position = cursor.uncommitted.position_of(sequence).ok_or(not_found(sequence))?;
+            cursor.uncommitted.finish(sequence)?;
+            cursor.forget_removed(sequence);
+            cursor.withdraw(Span { after: position.previous, last: sequence });
+            Ok(())
+        })
+    }
+
+    /// Removes a message that you have deleted from the store. See
+    /// [`owning::Group::remove_message`](crate::owning::Group::remove_message).
+    ///
+    /// If the message is in flight, you free its body.
+    pub fn remove(&mut self, sequence: u64) {
+        self.remove_and_return(sequence);
+    }
+
+    /// Like `remove`, but returns a message in flight whose body is still the broker's.
+    pub(crate) fn remove_and_return(&mut self, sequence: u64) -> Option<Message> {
+        self.call(Notify::IfReady, |cursor| {
+            let unsent = cursor.forget_removed(sequence);
+            cursor.withdraw_removed(sequence);
+            unsent
+        })
+    }
+
+    /// Purges the messages that are neither in flight nor uncommitted. Call it before you delete their rows. See
+    /// [`owning::Group::clear`](crate::owning::Group::clear).
+    pub fn clear(&mut self) {
+        self.call(Notify::IfReady, |cursor| {
+            let freed = cursor
+                .cache
+                .remove_committed(&mut cursor.uncommitted, |message| cursor.store.discard(message));
+            cursor.cache.forget_evicted(0, END);
+            cursor.backlog.remove_before(cursor.uncommitted.first_sequence());
+            cursor.read_state.invalidate();
+            cursor.forget_sizes();
+            cursor.account.release(freed);
+            cursor.withdraw_purged();
+            let surviving = cursor.count_uncached_writes();
+            cursor.ledger.note_purged(surviving, &cursor.backlog);
+        });
+    }
+
     /// Forgets a message that the broker has removed or aborted, and no longer expects it from the store. The backlog
     /// stays as it is: a read will find that the message is gone.
     ///

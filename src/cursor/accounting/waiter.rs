@@ -9,7 +9,7 @@ use super::borrowing::{self, Attempt, Goals};
 use crate::cursor::policy::borrowing::surplus_before_wait;
 use crate::cursor::policy::own_limit::{Fill, Start};
 use crate::cursor::policy::{Need, own_limit};
-use crate::cursor::policy::{Options, Wait};
+use crate::cursor::{Options, Wait};
 use crate::error::Result;
 use crate::memory::{Heap, Shared};
 use crate::usage::{Goal, Pending, PerSource, Requester, Source};
