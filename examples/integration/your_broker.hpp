@@ -1,6 +1,6 @@
 // What paging.hpp needs from an existing broker. Implement these interfaces, or replace their calls with your own.
-// Your methods must never run a `done` callback or call Paging directly, but leave that to the event loop. Only `select`
-// may throw.
+// Except for `drain`, your methods must never run a `done` callback or call Paging directly, but leave that to the
+// event loop. Only `select` may throw.
 #ifndef EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
 #define EXAMPLE_INTEGRATION_YOUR_BROKER_HPP
 

@@ -1,4 +1,4 @@
-//! The owning group's methods that add, open, remove and list queues.
+//! The owning group's methods that add, open, remove and list queues, and skip their missing messages.
 
 use super::store_adapter::StoreAdapter;
 use super::{Group, QueueId, QueueOptions, Store};
@@ -140,5 +140,24 @@ impl<S: Store> Group<S> {
     /// [`Error::Misuse`] if the queue was removed or belongs to another group.
     pub fn store_mut(&mut self, queue: QueueId) -> Result<&mut S> {
         self.raw.store_mut(queue)?.store.as_mut().ok_or(Error::Internal)
+    }
+
+    /// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
+    ///
+    /// A queue never moves past messages that its store has provably left out of a page. It reads the gap again, and
+    /// then fails a pull with [`Error::Missing`] about once per 100 ticks, until the rows reappear or you report them
+    /// with [`remove_message`](Group::remove_message). Call this instead once you know that the rows are permanently
+    /// lost, typically on an operator's command. A store that expires rows by itself needs the option
+    /// [`store_expires_rows`](QueueOptions::with_store_expires_rows).
+    ///
+    /// The call covers only as many messages as [`queue_missing_messages`](Group::queue_missing_messages) reports now,
+    /// and does nothing if that is 0. The queue reads the gap once more, so it still delivers the rows that you have
+    /// restored, but if your sequence numbers have gaps, it may already have passed them. If a later page lacks others,
+    /// it stops again. The call does not delete rows, so a restart recovers any that still exist.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
+    pub fn skip_missing(&mut self, queue: QueueId) -> Result<()> {
+        self.raw.skip_missing(queue)
     }
 }

@@ -28,8 +28,8 @@ const WORTHWHILE_READ_DIVISOR: u64 = 8;
 const MIN_READ_CAP_DIVISOR: u64 = 100;
 
 /// The reserve pool is this fraction of a parent's limit, on top of that limit. It bounds what cursors add to a full
-/// broker, apart from overdrafts.
-/// The trackers enforce the size of the pool and of its FIFO half, so `usage` defines both values.
+/// broker, apart from overdrafts. The trackers enforce the size of the pool and of its FIFO half, so `usage` defines
+/// both values.
 pub const POOL_DIVISOR: u64 = crate::usage::POOL_DIVISOR;
 
 /// The FIFO half is this fraction of the pool. The other half keeps queues with small needs running, even while a

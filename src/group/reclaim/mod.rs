@@ -10,7 +10,7 @@
 //! `sent_bodies.rs` implements this, and `requeue_allowance.rs` makes the one exception, in which `sent` leaves a
 //! release to the sweep.
 //!
-//! **Credit.** `unused_credit.rs` takes that protection from an idle queue.
+//! **Credit.** `unused_credit.rs` expires an idle queue's credit, which then no longer protects its cache.
 //!
 //! # Invariants
 //! 1. Who frees a body never depends on whether it was released, or a mistake would show only under memory pressure.

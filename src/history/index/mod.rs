@@ -27,9 +27,8 @@
 //! key. The index uses 10.2 bytes per item: a bucket of 64 bytes holds 6.6 items on average, overflow buckets add 3 %,
 //! and the unused parts of segments 2 %.
 //!
-//! `lookup.rs` finds, inserts and removes items.
-//! `bucket.rs` has the layout of a bucket, `level.rs` and `overflow.rs` store the buckets, and `resize.rs` splits and
-//! merges them.
+//! `lookup.rs` finds, inserts and removes items. `bucket.rs` has the layout of a bucket, `level.rs` and `overflow.rs`
+//! store the buckets, and `resize.rs` splits and merges them.
 
 mod bucket;
 mod level;

@@ -5,7 +5,6 @@
 //! calls.
 
 use super::Counter;
-use crate::sync::Ordering::Relaxed;
 use crate::sync::{AtomicU64, Ordering::*};
 use std::ops::Range;
 

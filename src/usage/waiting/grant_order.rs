@@ -88,7 +88,7 @@ impl Empty for Waiters {
 
     /// Whether `Usage::trim` may free this struct to save memory. Having no request is not enough. A cooldown
     /// (`large_reservations.rs`) may be running, and would be lost. And the thread that unregistered the last request
-    /// may still need this struct to update `fairness` and to call `timer::unsubscribe`.
+    /// may still need this struct to update `fairness` and to call `timer_thread::unsubscribe`.
     fn is_empty(&self) -> bool {
         self.requests.is_empty() && self.fairness.is_idle(&Now::new(sync::now)) && !self.timer.was_listed()
     }

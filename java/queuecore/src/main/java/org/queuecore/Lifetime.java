@@ -47,7 +47,8 @@ import java.util.concurrent.atomic.AtomicLong;
  * <li><b>Ancestors and shards live at least as long as the tracker.</b> A native child owns a reference to its native
  *     parent. Walking up the tree is thus safe even if the parent's cleaning action has already run. A
  *     thread that grants a child's request from a parent holds a native reference of its own
- *     ({@code src/usage/waiting/tracker_pin.rs}). The shards are allocated at most once, and are freed only with their tracker.
+ *     ({@code src/usage/waiting/tracker_pin.rs}). The shards are allocated at most once, and are freed only with
+ *     their tracker.
  * </ol>
  *
  * <p>A new method that uses the address, directly or through this class, must follow the second rule too. This class
