@@ -3,15 +3,16 @@
 # Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
 #
 # clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their
-# place or formatting since the latest release, at which all files passed, and checks a header as part of a source that
-# includes it. With LINT=all, or if .clang-tidy may have become stricter, it checks every file by itself, so that the
-# static analyzer also visits the functions of a header that no source reaches.
+# place or formatting since all files last passed, which is at `last_passed` or the latest release, whichever is newer.
+# It checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy may have become stricter, it
+# checks every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 scratch=$target/lint
 baseline=9f67689
 last_before_moves=37299e3 # files that moved before this commit lost their exemption, and are still checked
+last_passed=78d0265e # when this script gets slow, name a newer commit at which it has passed
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
 # files_since COMMIT FILTER: prints the sources that match this --diff-filter of git, and the untracked ones.
@@ -102,6 +103,8 @@ if (($# == 0)); then
     [[ ${LINT:-all} == all ]] || { echo "LINT is \"$LINT\", but its only value is all" >&2 && exit 2; }
     read -r _ latest < <(releases | tail -n 1)
     scripts/has-commit.sh "$latest"
+    scripts/has-commit.sh $last_passed
+    if git merge-base --is-ancestor "$latest" $last_passed; then latest=$last_passed; fi
     # The exempt files are those of the baseline, whose examples were in docs/. They keep that status when they move.
     exempt=$(git ls-tree -r --name-only $baseline | sed 's|^docs/||')
     exempt+=$'\n'$(moves_since $last_before_moves | awk 'NR == FNR { exempt[$1]; next } $1 in exempt { print $2 }' <(echo "$exempt") -)
