@@ -1,5 +1,5 @@
 //! The group's steps around a store read: making room for the page before it, and recording its outcome afterwards.
-//! `cursor/read.rs` has the read itself.
+//! `cursor/read.rs` and `cursor/read_completion.rs` have the read itself.
 
 use super::deadlines::{Reminder, Timer};
 use super::lists::Slot;
