@@ -87,17 +87,42 @@ root=$scratch/debian
 quietly debootstrap --variant=minbase --include=g++,cmake,make stable "$root"
 cp -r "$dist" "$root/"
 page_lines find_package cmake | new_project "$root/project"
+
+# Each installation is an upgrade from the latest release, whose binaries have to keep running with their own library.
+read -r release commit < <(releases | tail -n 1)
+scripts/has-commit.sh "$commit"
+old_library=$(library_of "$commit") old_sources=$(sources_of "$commit") old_package=libqueuecore$(series_of "$release")
+install_old_files() { BUILT=${old_library%/*} quietly "$old_sources/scripts/install.sh"; }
+gcc -I"$old_sources/include" "$old_sources/examples/usage.c" "$old_library" -o "$root/old-program"
+
+# This has the name and the libraries of that release's runtime package. Its own dist.sh would build every platform.
+install_old_package() {
+    PREFIX=/usr LIBDIR=lib/x86_64-linux-gnu DESTDIR=$scratch/old install_old_files
+    find "$scratch/old" -not -type d -not -name 'libqueuecore.so.*' -delete
+    printf '%s\n' "Package: $old_package" "Version: $release" 'Architecture: amd64' 'Maintainer: none' 'Description: old' |
+        install -Dm 644 /dev/stdin "$scratch/old/DEBIAN/control"
+    quietly dpkg-deb --root-owner-group --build "$scratch/old" "$root/old.deb"
+    quietly chroot "$root" dpkg --install old.deb
+}
+
 install_in_root() {
+    local loaded
     page_script "$1" | quietly chroot "$root" sh
     # Without a run path, so that the dynamic linker has to find the library.
     quietly chroot "$root" sh -ec 'rm -rf build; cmake -S project -B build -DCMAKE_SKIP_RPATH=ON; cmake --build build'
     run_broker chroot "$root" build/broker
     pass "$1"
+    prints_expected "$old_sources/examples/usage.c" "$with_timeout" chroot "$root" /old-program
+    loaded=$(chroot "$root" ldd /old-program | awk '/libqueuecore/ { print $3 }')
+    [[ $(chroot "$root" realpath "$loaded") == */libqueuecore.so."$(series_of "$release")".* ]]
+    pass "$1: a binary of $release still runs, with a library of its own series"
 }
+install_old_package
 install_in_root 'Debian or Ubuntu'
 [[ $(chroot "$root" dpkg-query --control-show "libqueuecore${version%.*}" shlibs) == *"(>= $version)" ]]
 pass "the Debian package tells dependent packages which version they require"
-quietly chroot "$root" dpkg --purge libqueuecore-dev "libqueuecore${version%.*}"
+quietly chroot "$root" dpkg --purge libqueuecore-dev "libqueuecore${version%.*}" "$old_package"
+DESTDIR=$root install_old_files
 install_in_root 'Other Linux distributions'
 
 # --- Java: a Maven project that knows only the repository directory, and a broker with the agent
