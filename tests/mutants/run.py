@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import NamedTuple
 
 TOP = Path(__file__).resolve().parents[2]
 TARGET = (TOP / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
@@ -17,39 +18,57 @@ COPY = TARGET / "mutants"
 DIGESTS = "tests/trace/group_digests.txt"
 FAILURE = re.compile(rb"--- FAILED$|: ERROR: ")  # as printed by `cargo test --quiet` and by doctest
 
-BUILD = "cargo build --profile test --locked --quiet && scripts/link-soname.sh target/debug"
-QUICK_TESTS = {
-    "the digests": f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}',
-    "tests/group": "timeout 600 cargo test --locked --quiet --test group",
-    "unit tests": "timeout 600 cargo test --locked --quiet --lib group::",
-}
-LOADS = {"tests/loads": "LIBRARY=target/debug/libqueuecore.so LOADS=50 tests/loads/run.sh producers"}
-READ_AHEAD_LOADS = {"read-ahead": "LIBRARY=target/debug/libqueuecore.so tests/loads/run.sh read_ahead"}
-WEIGHTED_LOADS = {"weights": "LIBRARY=target/debug/libqueuecore.so LOADS=5 tests/loads/run.sh weighted_quotas"}
-RECLAIM_TESTS = {
-    "tests/c": "gcc -Iinclude tests/c/reclaim_test.c target/debug/libqueuecore.so -o target/reclaim"
-    " && LD_LIBRARY_PATH=target/debug timeout 60 target/reclaim",
-    "reclaim.rs": "timeout 600 cargo test --locked --quiet --test group reclaim::",
-}
-READ_POOL_TESTS = {
-    "loom": "RUSTFLAGS='--cfg loom' timeout 600 cargo test --locked --quiet --target-dir target/loom --lib read_pool::raw_group",
-    **{
-        name: f"gcc -Iinclude tests/c/{name} target/debug/libqueuecore.so -pthread -o target/read-pool"
-        " && LD_LIBRARY_PATH=target/debug timeout 60 target/read-pool"
-        for name in ("read_pool_random_test.c", "read_pool_test.c")
-    },
-}
+
+class Test(NamedTuple):
+    """Building is a step of its own, so that a change that does not compile never counts as noticed."""
+
+    build: str
+    run: str
+
+
+def with_library(command: str) -> Test:
+    return Test("cargo build --profile test --locked --quiet && scripts/link-soname.sh target/debug", command)
+
+
+def with_cargo(arguments: str) -> Test:
+    command = f"cargo test --locked --quiet {arguments}"
+    return Test(f"{command} --no-run", f"timeout 600 {command}")
+
+
+def group_tests(pattern: str) -> Test:
+    """These tests are short, so optimizing them for each change would take ten times as long as running them."""
+    return with_cargo(f"--profile dev --config profile.dev.debug=false --target-dir target/unoptimized --test group {pattern}")
+
+
+def c_test(name: str) -> Test:
+    return with_library(f"gcc -Iinclude tests/c/{name} target/debug/libqueuecore.so -pthread -o target/c-test"
+                        " && LD_LIBRARY_PATH=target/debug timeout 60 target/c-test")
+
+
+def loads(suite: str, variables: str = "") -> Test:
+    return with_library(f"LIBRARY=target/debug/libqueuecore.so {variables} tests/loads/run.sh {suite}")
+
+
+REPLAY = f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}'
+LOOM = """--config 'build.rustflags=["--cfg=loom"]' --target-dir target/loom"""
 TESTS_OF_FILE = {
-    "mutants.txt": QUICK_TESTS,
-    "rules.txt": LOADS,
-    "read_ahead.txt": READ_AHEAD_LOADS,
-    "weights.txt": WEIGHTED_LOADS,
-    "reclaim.txt": RECLAIM_TESTS,
-    "read_causes.txt": {"read_causes.rs": "timeout 600 cargo test --locked --quiet --test group read_causes::"},
-    "missing.txt": {"missing.rs": "timeout 600 cargo test --locked --quiet --test group missing"},
-    "no_settings.txt": {"no_settings.rs": "timeout 600 cargo test --locked --quiet --test group no_settings::"},
-    "read_pool.txt": READ_POOL_TESTS,
-    "requeues.txt": {"requeues.rs": "timeout 600 cargo test --locked --quiet --test group requeues::"},
+    "mutants.txt": {
+        "the digests": with_library(REPLAY),
+        "tests/group": with_cargo("--test group"),
+        "unit tests": with_cargo("--lib group::"),
+    },
+    "rules.txt": {"tests/loads": loads("producers", "LOADS=50")},
+    "read_ahead.txt": {"read-ahead": loads("read_ahead")},
+    "weights.txt": {"weights": loads("weighted_quotas", "LOADS=5")},
+    "reclaim.txt": {"reclaim.rs": group_tests("reclaim::"), "tests/c": c_test("reclaim_test.c")},
+    "read_causes.txt": {"read_causes.rs": group_tests("read_causes::")},
+    "missing.txt": {"missing.rs": group_tests("missing::"), "missing_random.rs": with_cargo("--test group missing_random::")},
+    "no_settings.txt": {"no_settings.rs": group_tests("no_settings::")},
+    "read_pool.txt": {
+        "loom": with_cargo(f"{LOOM} --lib read_pool::raw_group"),
+        **{name: c_test(name) for name in ("read_pool_random_test.c", "read_pool_test.c")},
+    },
+    "requeues.txt": {"requeues.rs": group_tests("requeues::")},
 }
 
 
@@ -65,13 +84,16 @@ def passes(command: str) -> bool:
             subprocess.run(["pkill", "-KILL", "--session", str(process.pid)])
 
 
-def first_failing_test(tests: dict[str, str]) -> str | None:
-    if not passes(BUILD):
-        sys.exit(f"The sources in {COPY} do not compile.")
-    return next((name for name, command in tests.items() if not passes(command)), None)
+def first_failing_test(tests: dict[str, Test]) -> str | None:
+    for name, test in tests.items():
+        if not passes(test.build):
+            sys.exit(f"The sources in {COPY} do not compile.")
+        if not passes(test.run):
+            return name
+    return None
 
 
-def try_mutant(line: str, tests: dict[str, str]) -> str | None:
+def try_mutant(line: str, tests: dict[str, Test]) -> str | None:
     """Returns the test that notices it."""
     name, old, new = (part.strip() for part in line.split("##"))
     file = COPY / "src" / name
@@ -101,9 +123,9 @@ def main() -> int:
     # With new times, or Cargo would keep the last mutant's library.
     ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
     shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)
-    needed_tests = {name: command for number in numbers for name, command in mutants[number - 1][1].items()}
-    if test := first_failing_test(needed_tests):
-        sys.exit(f"The unchanged sources fail {test}.")
+    needed_tests = {name: test for number in numbers for name, test in mutants[number - 1][1].items()}
+    if name := first_failing_test(needed_tests):
+        sys.exit(f"The unchanged sources fail {name}.")
     noticed = 0
     for number in numbers:
         line, tests = mutants[number - 1]
