@@ -17,7 +17,7 @@ class EvictedBodies {
   public:
     EvictedBodies(const queuecore::Usage& memory, int allowed_percent)
         : one_percent_(memory.limit() / 100), allowance_(one_percent_ * allowed_percent), beyond_allowance_(0, &memory) {}
-    ~EvictedBodies() { beyond_allowance_.set_bytes(0); }
+    ~EvictedBodies() { qc_usage_set_bytes(beyond_allowance_.c_ptr(), 0); } // unlike the C++ method, this never throws
 
     void increase(std::uint64_t bytes) {
         bytes_ += bytes;

@@ -65,6 +65,7 @@ impl<S: Store> Cursor<S> {
                 let arrival = Arrival { rows: page, loaded: cached.len(), cut_by };
                 let cause = self.diagnose(&read, &arrival);
                 self.note_outcome(Outcome::Loaded { messages: cached.len() }, cause);
+                self.note_used_page(&read);
                 Ok(())
             }
             Err(error @ Error::Missing { .. }) => self.hold_or_drop(read, page, error),

@@ -34,6 +34,7 @@ impl<S: Store> Group<S> {
     /// - [`PullError::Group`] with one of these errors:
     ///   - [`Error::BadPage`] if the store added a message out of order, or below the page's range.
     ///   - [`Error::Missing`] if the store keeps leaving out messages: see [`skip_missing`](Group::skip_missing).
+    ///   - [`Error::LateRemovals`] if the queue keeps waiting for late calls of `remove_message`.
     ///   - [`Error::Invalid`] if the store added a message of 2^32 bytes or more.
     ///   - [`Error::Timeout`] if the query exceeded the timeout of its [read pool](super::read_pool).
     ///   - [`Error::Stopped`] if the read pool has stopped, the read's [`Reader`](super::read_pool::Reader) was
@@ -85,6 +86,7 @@ impl<S: Store> Group<S> {
     /// # Panics
     /// If the body's destructor panics. The message has been acknowledged by then.
     #[inline]
+    #[doc(alias = "settle")]
     pub fn ack(&mut self, queue: QueueId, sequence: u64) -> Result<Settled> {
         settled(self.raw.ack(queue, sequence).map(|message| drop(self.take_body(message))))
     }

@@ -42,7 +42,9 @@ impl Shared<Usage> {
     /// child or a cursor will still release, because those releases would then be in excess.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if `bytes` is negative or exceeds 2^56.
+    /// - [`Error::Invalid`] if `bytes` is negative or exceeds 2^56.
+    /// - [`Error::Misuse`] if a count has stopped at 0, as it does in [`decrease`](Usage::decrease). The cause is an
+    ///   overlap with another change, or an earlier excess release.
     pub fn set_bytes(&self, bytes: i64) -> Result<()> {
         if !(0..=MAX_BYTES).contains(&bytes) {
             return Err(Error::Invalid {
@@ -51,8 +53,7 @@ impl Shared<Usage> {
                 expected: "from 0 to 2^56",
             });
         }
-        self.change(bytes - self.bytes());
-        Ok(())
+        self.finish_decrease(self.add(bytes - self.bytes())).map_err(|_| messages::EXCESS_IN_SET_BYTES)
     }
 }
 

@@ -54,6 +54,7 @@ void an_operator_can_find_the_stopped_queue_and_skip_the_row() {
     const Consumed before = consume(group, lossy, *journal);
     CHECK(before.delivered == Sequences({1, 2}));
     CHECK(before.error.find("left out 1 of the committed messages from 3 to 3") != std::string::npos);
+    CHECK(before.error.find("open_counted") != std::string::npos);
     CHECK(before.error.find("store_expires_rows") != std::string::npos); // the end of the text fits qc_last_error()
     CHECK_EQUAL(group.queue_missing_messages(healthy), 0);
     CHECK_EQUAL(group.queue_missing_messages(lossy), 1);

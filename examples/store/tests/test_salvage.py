@@ -128,7 +128,8 @@ class SalvageTest(StoreTest):
 
     def salvage(self, status: int, *options: str) -> None:
         result = self.run_tool(*options, umask=0)
-        self.assertEqual((result.returncode, result.stderr), (status, ""), result.stdout)
+        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
+        self.assertRegex(result.stderr, r"\A\Z" if status == COMPLETE else f"the exit status is {status}, but the new store is usable")
         self.report = result.stdout
         for path in self.arguments[1], self.new.database:
             self.assertEqual(path.stat().st_mode & 0o077, 0, f"others can access {path}")

@@ -29,6 +29,7 @@
 //! A page is therefore complete once the broker has reported the rows that it had deleted. Whenever the ledger lacks
 //! information, as after an `open` without a count, it expects too little.
 
+use super::late_removals::LateRemovals;
 use crate::cursor::messages::aborted_or_purged::Withdrawn;
 use crate::cursor::messages::backlog::Backlog;
 use crate::cursor::store::{END, Message};
@@ -76,6 +77,7 @@ pub(crate) struct Ledger {
     has_skipped: bool,
     /// Whether the broker may have removed an uncommitted message that `Withdrawn` does not remember.
     has_forgotten_removal: bool,
+    pub(super) late_removals: LateRemovals,
 }
 
 /// The sequence numbers under which the store can still have messages.
@@ -118,6 +120,7 @@ impl Ledger {
             given_up: 0,
             has_skipped: false,
             has_forgotten_removal: false,
+            late_removals: LateRemovals::default(),
         }
     }
 

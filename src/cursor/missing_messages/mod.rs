@@ -15,6 +15,7 @@
 //! A stop can last for days, so a stopped queue drops each incomplete page at once, and keeps no memory from other
 //! queues. It still waits 100 ticks before it fails that read, which spares the store.
 
+mod late_removals;
 pub(super) mod ledger;
 
 use super::call::Notify;
@@ -99,6 +100,15 @@ impl<S: Store> Cursor<S> {
             let first_gap = first_gap.map_or(END, |gap| gap.start);
             Missing { messages, first_gap, first: self.ledger.first_gap().min(first_gap).min(last), last }
         })
+    }
+
+    /// Records that the queue has used a page. If it keeps waiting for late removals, its next read is preceded by a
+    /// failed pull.
+    #[inline]
+    pub(super) fn note_used_page(&mut self, read: &Read) {
+        if self.ledger.late_removals.note_page(read.reviews) {
+            self.read_state.keep_failure(Error::LateRemovals);
+        }
     }
 
     /// Holds or drops a page of which the queue can use nothing. Returns `error` if that fails the read.

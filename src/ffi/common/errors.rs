@@ -28,7 +28,7 @@ pub enum qc_status {
     /// The tracker or a parent is stopped, the tracker was destroyed, or its queue was removed. In C++, it can also
     /// mean that a read pool has stopped or has discarded the read.
     QC_ERR_STOPPED = 7,
-    /// The store failed, left out messages, or returned an invalid page.
+    /// The store failed, left out messages or returned an invalid page, or its deletes keep being reported late.
     QC_ERR_STORE = 8,
     /// A bug in queuecore. Destroy the object; "Panics" at the top of this file says what still works.
     QC_ERR_INTERNAL = 9,
@@ -45,9 +45,11 @@ impl From<Error> for qc_status {
             Error::NotFound { .. } => QC_ERR_NOT_FOUND,
             Error::Timeout => QC_ERR_TIMEOUT,
             Error::Stopped => QC_ERR_STOPPED,
-            Error::Store(_) | Error::BadPage(_) | Error::ReadFailed(_) | Error::Missing { .. } => {
-                QC_ERR_STORE
-            }
+            Error::Store(_)
+            | Error::BadPage(_)
+            | Error::ReadFailed(_)
+            | Error::Missing { .. }
+            | Error::LateRemovals => QC_ERR_STORE,
             Error::Internal => QC_ERR_INTERNAL,
         }
     }

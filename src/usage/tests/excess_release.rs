@@ -66,6 +66,16 @@ fn the_count_cannot_be_set_below_zero() {
 }
 
 #[test]
+fn set_bytes_reports_that_it_has_overtaken_an_increase() {
+    let broker = tracker(1000, None);
+    let queue = tracker(0, Some(&broker));
+    // Another thread's increase has reached the queue, but not yet the broker.
+    _ = queue.counter.add(10, 0);
+    assert_eq!(queue.set_bytes(0), Err(messages::EXCESS_IN_SET_BYTES));
+    assert_eq!((queue.bytes(), broker.bytes()), (0, 0));
+}
+
+#[test]
 fn releasing_a_purged_message_does_not_raise_the_limit() {
     let broker = tracker(1000, None);
     let queue = tracker(0, Some(&broker));
