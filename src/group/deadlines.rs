@@ -103,6 +103,14 @@ impl Timer {
         self.reminders[slot as usize].0 |= 1 << reminder as u8;
     }
 
+    /// Withdraws a reminder, so that a later one of its kind does not inherit the rest of its time.
+    pub fn cancel_reminder(&mut self, reminder: Reminder, slot: Slot) {
+        self.reminders[slot as usize].0 &= !(1 << reminder as u8);
+        if self.reminders[slot as usize].0 == 0 {
+            self.cancel(Deadline::Reminder, slot);
+        }
+    }
+
     /// What the queue's `Deadline::Reminder` is for: the one that is running, or else the last.
     pub fn reminders(&self, slot: Slot) -> Reminders {
         self.reminders[slot as usize]

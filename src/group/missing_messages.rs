@@ -5,6 +5,7 @@
 //! is the sum over its stopped queues. Only a read, a removal or a late acknowledgement changes a queue's part, so
 //! keeping the sum current costs a cached message nothing.
 
+use super::deadlines::Reminder;
 use super::lists::Slot;
 use super::queue::Queue;
 use super::stats::Counters;
@@ -40,6 +41,7 @@ impl<S: Store> Group<S> {
         queue.clear_eviction_leftover();
         queue.post_if_ready(&self.inbox);
         if !queue.cursor.holds_page() {
+            self.timer.cancel_reminder(Reminder::HeldPage, slot);
             queue.note_use(&mut self.timer, &mut self.index);
         }
         self.index.update(queue);

@@ -102,11 +102,11 @@ impl<S: Store> Cursor<S> {
         })
     }
 
-    /// Records that the queue has used a page. If it keeps waiting for late removals, its next read is preceded by a
-    /// failed pull.
+    /// Records that the queue has used a page. If it keeps waiting for late removals and has not caught up, the next
+    /// pull that has to read fails.
     #[inline]
     pub(super) fn note_used_page(&mut self, read: &Read) {
-        if self.ledger.late_removals.note_page(read.reviews) {
+        if !read.is_stale() && self.ledger.late_removals.note_page(read.reviews) && !self.backlog.is_empty() {
             self.read_state.keep_failure(Error::LateRemovals);
         }
     }

@@ -84,3 +84,46 @@ fn short_or_rare_waits_cause_no_error_even_if_the_consumer_is_slow() {
     assert_eq!(Workload { delay: 1, credit: 6, ..LATE }.run(), (0, true));
     assert_eq!(Workload { interval: 25, delay: 4, credit: 6, ..LATE }.run(), (0, true));
 }
+
+/// Deletes the oldest row, lets `ticks` pass while the queue waits for it, reports it, and consumes one page.
+fn wait_for_one_removal(broker: &mut Broker, ticks: u64) {
+    let expired = broker.store().sequences.pop_first().unwrap();
+    assert_eq!(broker.pull(), Ok(None));
+    (0..ticks).for_each(|_| broker.group.tick());
+    broker.remove(&[expired]);
+    for _ in 0..10 {
+        let sequence = broker.pull().unwrap().unwrap();
+        broker.acknowledge(sequence);
+    }
+}
+
+#[test]
+fn a_wait_that_merely_spans_a_tick_is_not_late() {
+    let mut broker = Broker::new(1..=5000, &[]);
+    wait_for_one_removal(&mut broker, 1);
+    for _ in 0..400 {
+        wait_for_one_removal(&mut broker, 1);
+        broker.group.tick();
+    }
+}
+
+#[test]
+fn a_queue_that_has_caught_up_keeps_no_error_for_its_next_backlog() {
+    // The fifteenth wait would cause an error.
+    let mut broker = Broker::new(1..=15 * 11, &[]);
+    (0..15).for_each(|_| wait_for_one_removal(&mut broker, 10));
+    broker.publish(200..=300, &[]);
+    assert_eq!(broker.drain(), None);
+}
+
+#[test]
+fn skipping_lost_rows_does_not_count_as_waiting_for_removals() {
+    let lost = Vec::from_iter((1..=400).step_by(11));
+    let mut broker = Broker::new(1..=400, &lost);
+    while let Some(error) = broker.drain() {
+        assert!(matches!(error, Error::Missing { .. }), "{error}");
+        assert_eq!(broker.run(10), None);
+        broker.skip();
+    }
+    assert_eq!(broker.acknowledged.len() + lost.len(), 400);
+}
