@@ -35,9 +35,13 @@ def with_cargo(arguments: str) -> Test:
     return Test(f"{command} --no-run", f"timeout 600 {command}")
 
 
+def unoptimized(arguments: str) -> Test:
+    """For short tests, where optimizing each change would take much longer than running them."""
+    return with_cargo(f"--profile dev --config profile.dev.debug=false --target-dir target/unoptimized {arguments}")
+
+
 def group_tests(pattern: str) -> Test:
-    """These tests are short, so optimizing them for each change would take ten times as long as running them."""
-    return with_cargo(f"--profile dev --config profile.dev.debug=false --target-dir target/unoptimized --test group {pattern}")
+    return unoptimized(f"--test group {pattern}")
 
 
 def c_test(name: str) -> Test:
@@ -67,6 +71,8 @@ TESTS_OF_FILE = {
     "read_pool.txt": {
         "loom": with_cargo(f"{LOOM} --lib read_pool::raw_group"),
         **{name: c_test(name) for name in ("read_pool_random_test.c", "read_pool_test.c")},
+        "the pool's unit tests": unoptimized("--lib read_pool::"),
+        "read_pool.rs": unoptimized("--features async --test owning read_pool::"),
     },
     "requeues.txt": {"requeues.rs": group_tests("requeues::")},
 }
