@@ -79,11 +79,15 @@ fn a_read_that_races_with_stop_gets_one_reply() {
 
 /// One worker hangs, a second fails quickly, and the third succeeds, which clears the second's strike. Two reads then
 /// have to run at the same time on the last two workers, although the first may be woken for them.
+///
+/// The two failures and the shutdown run in only one order. Each of their orders would multiply the number of
+/// interleavings, which then take too long to check.
 #[test]
 fn reads_that_a_worker_refuses_after_a_hang_reach_the_others() {
     let mut model = loom::model::Builder::new();
     model.preemption_bound.get_or_insert(1);
     model.check(|| {
+        loom::stop_exploring();
         TICK.set(Duration::from_micros(1));
         let workers = Arc::new(Workers::new(3, Duration::MAX));
         let threads = [0, 1, 2].map(|worker| {
@@ -115,11 +119,13 @@ fn reads_that_a_worker_refuses_after_a_hang_reach_the_others() {
         };
         _ = submit(1, Box::new(hang)).recv();
         _ = submit(2, Box::new(|_| false)).recv();
+        loom::explore();
         _ = submit(3, Box::new(succeed)).recv();
         let (open, gate) = channel();
         let blocked = submit(4, Box::new(move |_| gate.recv().is_ok()));
         _ = submit(5, Box::new(move |_| open.send(()).is_ok())).recv();
         _ = blocked.recv();
+        loom::stop_exploring();
         workers.stop();
         threads.into_iter().for_each(|thread| thread.join().expect("no panic"));
     });
