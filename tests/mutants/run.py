@@ -59,7 +59,7 @@ TESTS_OF_FILE = {
     "mutants.txt": {
         "the digests": with_library(REPLAY),
         "tests/group": with_cargo("--test group"),
-        "unit tests": with_cargo("--lib group::"),
+        "unit tests": with_cargo("--lib group"),
     },
     "rules.txt": {"tests/loads": loads("producers", "LOADS=50")},
     "read_ahead.txt": {"read-ahead": loads("read_ahead")},
