@@ -161,6 +161,10 @@ final class BrokerMain {
         PolicyEntry uncached = new PolicyEntry();
         uncached.setPendingDurableSubscriberPolicy(cursors);
         broker.getDestinationPolicy().put(new ActiveMQTopic("UNCACHED"), uncached);
+        // Older releases can block a dispatch thread in an advisory: see "Troubleshooting" in the README.
+        PolicyEntry advisories = new PolicyEntry();
+        advisories.setProducerFlowControl(false);
+        broker.getDestinationPolicy().put(new ActiveMQTopic("ActiveMQ.Advisory.>"), advisories);
         TransportConnector connector = broker.addConnector("tcp://127.0.0.1:0");
         occupiedBytes = 0;
         ExpiryClock.reset();
