@@ -75,8 +75,10 @@ impl Workload {
         self.derive_keys(first)?;
         self.arrive("arrive")?;
         let mut writes = Vec::with_capacity(self.batch);
-        self.timings.each("begin_write", self.batch, |index| {
-            writes.extend(self.dedup.begin_write(self.publishes[index])?);
+        self.timings.add("begin_write", self.batch, || {
+            for publish in self.publishes.drain(..) {
+                writes.extend(self.dedup.begin_write(publish)?);
+            }
             Ok(())
         })?;
         self.timings.add("receipt", self.batch, || receipt(&writes).map(black_box).map(drop))?;
@@ -99,7 +101,9 @@ impl Workload {
             self.dedup.tick();
             Ok(())
         })?;
-        self.timings.each("reject", self.batch, |index| self.dedup.reject(self.publishes[index]))?;
+        self.timings.add("reject", self.batch, || {
+            self.publishes.drain(..).try_for_each(|publish| self.dedup.reject(publish))
+        })?;
         self.take_answers()?;
         self.arrive("arrive")?;
         self.timings.add("close", self.batch, || {
@@ -173,9 +177,8 @@ fn resume_stopped_queues(count: usize, timings: &mut Timings) -> Result<()> {
     timings.each("skip_missing", count, |index| group.skip_missing(queues[index]))
 }
 
-fn main() -> Result<()> {
-    let scale: usize =
-        std::env::args().nth(1).and_then(|word| word.parse().ok()).expect("a scale, such as 1");
+fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
+    let scale: usize = std::env::args().nth(1).ok_or("usage: per_call SCALE")?.parse()?;
     let mut workload = Workload {
         ids: 1_000_000 * scale,
         batch: 4000 * scale,

@@ -43,7 +43,7 @@ impl Shared<Usage> {
     ///
     /// # Errors
     /// - [`Error::Invalid`] if `bytes` is negative or exceeds 2^56.
-    /// - [`Error::Misuse`] if a count has stopped at 0, as it does in [`decrease`](Usage::decrease). The cause is an
+    /// - [`Error::Misuse`] if a count has stopped at 0, as it does in [`decrease`](Shared::decrease). The cause is an
     ///   overlap with another change, or an earlier excess release.
     pub fn set_bytes(&self, bytes: i64) -> Result<()> {
         if !(0..=MAX_BYTES).contains(&bytes) {
