@@ -78,9 +78,9 @@ class CorruptLog(StoreTest):
 
     def salvage(self, broker: StoreBroker) -> tuple[set[bytes], str]:
         command = [sys.executable, str(TOOL), str(broker.database), str(broker.data / "new")]
-        result = subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT)
+        result = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT)
         self.status = result.returncode
-        self.assertIn(self.status, (COMPLETE, LOST, UNKNOWN))
+        self.assertIn(self.status, (COMPLETE, LOST, UNKNOWN), result.stderr)
         return bodies_in(broker.data / "new"), result.stdout
 
     def test_a_broker_refuses_to_drop_flushed_commits_and_changes_no_file(self) -> None:

@@ -52,8 +52,8 @@ class OrphanedLog(StoreTest):
             paths = broker.data, saved.data
             saved.data.rmdir()
         before = snapshot(broker.data)
-        result = subprocess.run([sys.executable, TOOL, *paths], stdout=subprocess.PIPE, text=True, timeout=TIMEOUT)
-        self.assertEqual(result.returncode, status, result.stdout)
+        result = subprocess.run([sys.executable, TOOL, *paths], capture_output=True, text=True, timeout=TIMEOUT)
+        self.assertEqual(result.returncode, status, result.stdout + result.stderr)
         self.assertEqual(snapshot(broker.data), before)
         return saved, result.stdout
 
