@@ -3,10 +3,12 @@
 import contextlib
 import dataclasses
 import functools
+import itertools
 import os
 import random
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 from brokers import KINDS, StoreBroker, StoreTest
@@ -30,6 +32,16 @@ class Crash:
 
     def commit_ends(self) -> list[int]:
         return [at + FRAME for at in range(HEADER, len(self.log), FRAME) if any(self.log[at + 4 : at + 8])]
+
+    def reused_overflow_frames(self) -> Iterator[int]:
+        """Yields the frames in which the end of one large message replaces the end of another."""
+        was_end: dict[bytes, bool] = {}
+        for at in range(HEADER, len(self.log), FRAME):
+            page, contents = self.log[at : at + 4], self.log[at + 24 : at + 40]
+            is_end = contents.startswith(bytes(4)) and contents[4:].isalnum()
+            if is_end and was_end.get(page):
+                yield at
+            was_end[page] = is_end
 
 
 @functools.cache
@@ -268,6 +280,19 @@ class CorruptLog(StoreTest):
                     self.assertNotEqual(self.status, COMPLETE, report)
                 if copied == ends[-1] and saved != in_file:
                     self.assertIn("may already have been acknowledged", report)
+
+    def test_salvage_does_not_take_an_earlier_version_for_an_overflow_page_whose_frame_is_unrecognizable(self) -> None:
+        for crash in (crash_of(kind, 50, (300, 5000, 20_000, 40_000), acknowledges=True) for kind in KINDS):
+            ends = crash.commit_ends()
+            frames = [at for at in crash.reused_overflow_frames() if at < ends[-3]]
+            self.assertTrue(frames)
+            for at, copied in itertools.product(frames[-2:], (ends[0], ends[-1])):
+                broker = self.lay_out(crash, crash.log[:copied])
+                in_file = bodies_in(broker.database)
+                log_of(broker).write_bytes(erase(flip(crash.log, ends[1] + 5000), at, 24))
+                saved, report = self.salvage(broker)
+                self.assertEqual(len(saved - crash.published), 0, f"messages were altered: {report}")
+                self.assertEqual(len(in_file & crash.unacknowledged - saved), 0, f"messages were lost: {report}")
 
     def test_salvage_does_not_lay_a_corrupt_log_over_its_own_checkpoint(self) -> None:
         for crash in (crash_of(kind, 50, (30_000,), acknowledges=True) for kind in KINDS):
