@@ -11,14 +11,23 @@ import java.util.concurrent.TimeUnit;
  * <p>A {@code ThreadPoolExecutor} cannot be configured that way. Below its core size, it starts threads even though
  * others are idle. From that size on, it queues tasks behind blocked ones instead of starting threads.
  *
- * <p>The pool's monitor guards all mutable state, and tasks run outside it. Invariant: either there is an idle thread
- * for every queued task, or the pool has {@code maxThreads} threads.
+ * <p>Waking a thread costs far more than a typical task. So the pool wakes one thread at a time, which wakes the next if
+ * it leaves tasks behind. Meanwhile, the threads that are already running work through a burst.
+ *
+ * <h2>Invariants</h2>
+ *
+ * <p>The pool's monitor guards all mutable state, and tasks run outside it.
+ *
+ * <ol>
+ * <li>Either there is an idle thread for every queued task, or the pool has {@code maxThreads} threads.
+ * <li>If a task is queued while a thread sleeps, one of the sleeping threads is waking up. No task therefore has to wait
+ *     for a blocked one unless all threads are busy.
+ * </ol>
  */
 final class CallbackPool {
-    private static final long KEEP_ALIVE_NANOS = TimeUnit.SECONDS.toNanos(1);
-
     private final String threadName;
     private final int maxThreads;
+    private final long keepAliveNanos;
     /** Not an {@code ArrayDeque}, which loses all of its elements if it runs out of heap while it grows. */
     private final Queue<Runnable> tasks = new LinkedList<>();
     private int threads;
@@ -28,8 +37,17 @@ final class CallbackPool {
      * it.
      */
     private int idleThreads;
+    /** The number of idle threads that are inside {@code wait}. */
+    private int sleepingThreads;
+    /** Whether no thread has returned from {@code wait} since the last {@code notify}. */
+    private boolean isWaking;
 
     CallbackPool(String threadName, int maxThreads) {
+        this(threadName, maxThreads, TimeUnit.SECONDS.toNanos(1));
+    }
+
+    CallbackPool(String threadName, int maxThreads, long keepAliveNanos) {
+        this.keepAliveNanos = keepAliveNanos;
         this.threadName = threadName;
         this.maxThreads = maxThreads;
     }
@@ -45,7 +63,14 @@ final class CallbackPool {
             idleThreads++;
         }
         tasks.add(task);
-        notify();
+        wakeThreadIfNeeded();
+    }
+
+    private void wakeThreadIfNeeded() {
+        if (!tasks.isEmpty() && sleepingThreads > 0 && !isWaking) {
+            notify();
+            isWaking = true;
+        }
     }
 
     private void work() {
@@ -80,19 +105,24 @@ final class CallbackPool {
      * and returns null.
      */
     private synchronized Runnable take() {
-        long deadline = System.nanoTime() + KEEP_ALIVE_NANOS;
-        for (long left = KEEP_ALIVE_NANOS; tasks.isEmpty() && left > 0; left = deadline - System.nanoTime()) {
+        long deadline = System.nanoTime() + keepAliveNanos;
+        for (long left = keepAliveNanos; tasks.isEmpty() && left > 0; left = deadline - System.nanoTime()) {
+            sleepingThreads++;
             try {
                 TimeUnit.NANOSECONDS.timedWait(this, left);
             } catch (InterruptedException | OutOfMemoryError e) {
                 // Keep waiting, because an interrupt can only have been aimed at a task that has finished. If the heap
                 // is too full to allocate the InterruptedException, the JVM throws an OutOfMemoryError instead.
             }
+            sleepingThreads--;
+            isWaking = false;
         }
         idleThreads--;
         if (tasks.isEmpty()) {
             threads--;
         }
-        return tasks.poll();
+        Runnable task = tasks.poll();
+        wakeThreadIfNeeded();
+        return task;
     }
 }

@@ -15,9 +15,11 @@ import java.security.PrivilegedAction;
 import java.security.ProtectionDomain;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Phaser;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledForJreRange;
@@ -172,6 +174,24 @@ class CallbackThreadsTest {
         }
     }
 
+    /** Each burst finishes only if all of its tasks run at once, and no sleeping thread wakes up by itself. */
+    static final class BurstsOfBlockingTasks {
+        private static final int THREADS = 8;
+
+        public static void main(String[] arguments) {
+            CallbackPool pool = new CallbackPool("bursts", THREADS, DAYS.toNanos(1));
+            Random random = new Random(1);
+            for (int burst = 0; burst < 2000; burst++) {
+                int tasks = 1 + random.nextInt(THREADS);
+                Phaser started = new Phaser(tasks + 1);
+                for (int task = 0; task < tasks; task++) {
+                    pool.execute(started::arriveAndAwaitAdvance);
+                }
+                expect(1, started.arriveAndAwaitAdvance());
+            }
+        }
+    }
+
     static final class ImmediateGrants {
         public static void main(String[] arguments) {
             UsageTracker tracker = new UsageTracker(100);
@@ -213,6 +233,11 @@ class CallbackThreadsTest {
     @Test
     void immediateGrantsStartNoThread() throws Exception {
         SeparateJvm.run(ImmediateGrants.class);
+    }
+
+    @Test
+    void noTaskWaitsForABlockedOneWhileAThreadSleeps() throws Exception {
+        SeparateJvm.run(BurstsOfBlockingTasks.class);
     }
 
     @Test
