@@ -18,6 +18,7 @@ from test_salvage import COMPLETE, LOST, PAGE, TOOL, UNKNOWN, query, snapshot
 
 QUEUE = "/queue/a"
 HEADER, FRAME = 32, 24 + PAGE
+LEAF = 13  # the first byte of a table's leaf pages
 
 
 @dataclasses.dataclass
@@ -32,6 +33,11 @@ class Crash:
 
     def commit_ends(self) -> list[int]:
         return [at + FRAME for at in range(HEADER, len(self.log), FRAME) if any(self.log[at + 4 : at + 8])]
+
+    def replaced_frames(self) -> list[int]:
+        frames = range(HEADER, len(self.log), FRAME)
+        last = {self.log[at : at + 4]: at for at in frames}
+        return [at for at in frames if at not in last.values()]
 
     def reused_overflow_frames(self) -> Iterator[int]:
         """Yields the frames in which the end of one large message replaces the end of another."""
@@ -62,6 +68,22 @@ def crash_of(kind: str, messages: int, sizes: tuple[int, ...] = (1000,), acknowl
         broker.kill()
         files = broker.database.read_bytes(), log_of(broker).read_bytes()
         return Crash(kind, *files, set(bodies), set(bodies) - acknowledged)
+
+
+def crash_with_reused_overflow_pages(kind: str) -> Crash:
+    """Large messages get the pages of acknowledged ones, whatever the timing of the commits."""
+    bodies = [b"%d " % number + b"%d" % number * size for number, size in enumerate([10, *[20_000] * 7, 10, 10])]
+    with contextlib.closing(StoreBroker(kind)) as broker:
+        broker.start()
+        producer = broker.connect()
+        for number, body in enumerate(bodies):
+            producer.call("SEND", {"destination": QUEUE, "content-length": len(body)}, body)
+            if number == 5:
+                consumer = broker.connect().subscribe(QUEUE)
+                consumer.consume(4)
+                consumer.disconnect()  # waits for the delete
+        broker.kill()
+        return Crash(kind, broker.database.read_bytes(), log_of(broker).read_bytes(), set(bodies), set(bodies[4:]))
 
 
 def log_of(broker: StoreBroker) -> Path:
@@ -281,18 +303,27 @@ class CorruptLog(StoreTest):
                 if copied == ends[-1] and saved != in_file:
                     self.assertIn("may already have been acknowledged", report)
 
-    def test_salvage_does_not_take_an_earlier_version_for_an_overflow_page_whose_frame_is_unrecognizable(self) -> None:
-        for crash in (crash_of(kind, 50, (300, 5000, 20_000, 40_000), acknowledges=True) for kind in KINDS):
-            ends = crash.commit_ends()
-            frames = [at for at in crash.reused_overflow_frames() if at < ends[-3]]
+    def test_salvage_does_not_take_an_earlier_version_of_an_overflow_page_whose_header_is_lost(self) -> None:
+        for crash in map(crash_with_reused_overflow_pages, KINDS):
+            ends, frames = crash.commit_ends(), list(crash.reused_overflow_frames())
             self.assertTrue(frames)
-            for at, copied in itertools.product(frames[-2:], (ends[0], ends[-1])):
+            for at, copied in itertools.product(frames, (ends[0], ends[-1])):
                 broker = self.lay_out(crash, crash.log[:copied])
                 in_file = bodies_in(broker.database)
-                log_of(broker).write_bytes(erase(flip(crash.log, ends[1] + 5000), at, 24))
+                log_of(broker).write_bytes(erase(flip(crash.log, ends[0] + 5000), at, 24))
                 saved, report = self.salvage(broker)
                 self.assertEqual(len(saved - crash.published), 0, f"messages were altered: {report}")
                 self.assertEqual(len(in_file & crash.unacknowledged - saved), 0, f"messages were lost: {report}")
+
+    def test_salvage_keeps_a_large_message_if_a_later_frame_replaces_its_corrupt_leaf(self) -> None:
+        for crash in (crash_of(kind, 7, (20_000,)) for kind in KINDS):
+            # Several of these messages share a leaf. The commit that starts a new one writes it after the overflow page.
+            last_frames = {end - FRAME for end in crash.commit_ends()[-4:]}
+            leaves = [at for at in crash.replaced_frames() if at in last_frames and crash.log[at + 24] == LEAF]
+            self.assertTrue(leaves)
+            for at in leaves:
+                saved, report = self.salvage(self.lay_out(crash, flip(crash.log, at + 5000)))
+                self.assertTrue(saved == crash.published, report)
 
     def test_salvage_does_not_lay_a_corrupt_log_over_its_own_checkpoint(self) -> None:
         for crash in (crash_of(kind, 50, (30_000,), acknowledges=True) for kind in KINDS):
