@@ -88,10 +88,12 @@ quietly debootstrap --variant=minbase --include=g++,cmake,make stable "$root"
 cp -r "$dist" "$root/"
 page_lines find_package cmake | new_project "$root/project"
 
-# Each installation is an upgrade from the latest release, whose binaries have to keep running with their own library.
-read -r release commit < <(releases | tail -n 1)
+# Each installation is an upgrade from the previous series, whose binaries have to keep running with their own library.
+read -r release commit < <(releases | grep -v "^$(series_of "$version")\." | tail -n 1)
 scripts/has-commit.sh "$commit"
-old_library=$(library_of "$commit") old_sources=$(sources_of "$commit") old_package=libqueuecore$(series_of "$release")
+old_library=$(library_of "$commit")
+old_sources=$(sources_of "$commit")
+old_package=libqueuecore$(series_of "$release")
 install_old_files() { BUILT=${old_library%/*} quietly "$old_sources/scripts/install.sh"; }
 gcc -I"$old_sources/include" "$old_sources/examples/usage.c" "$old_library" -o "$root/old-program"
 

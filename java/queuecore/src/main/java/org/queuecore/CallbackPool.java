@@ -20,8 +20,8 @@ import java.util.concurrent.TimeUnit;
  *
  * <ol>
  * <li>Either there is an idle thread for every queued task, or the pool has {@code maxThreads} threads.
- * <li>If a task is queued while a thread sleeps, one of the sleeping threads is waking up. No task therefore has to wait
- *     for a blocked one unless all threads are busy.
+ * <li>If a task is queued while a thread sleeps, one of the sleeping threads is waking up. Otherwise, the thread that
+ *     was woken for a burst could block in its first task, and leave the others queued beside sleeping threads.
  * </ol>
  */
 final class CallbackPool {
@@ -39,7 +39,7 @@ final class CallbackPool {
     private int idleThreads;
     /** The number of idle threads that are inside {@code wait}. */
     private int sleepingThreads;
-    /** Whether no thread has returned from {@code wait} since the last {@code notify}. */
+    /** Whether a {@code notify} is outstanding. The next thread that returns from {@code wait} clears this. */
     private boolean isWaking;
 
     CallbackPool(String threadName, int maxThreads) {
