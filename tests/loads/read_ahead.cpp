@@ -285,7 +285,7 @@ Result watermark_beside_stalled_consumer() {
     queuecore::Usage& usage = limit_one_level(broker, queue, is_own_limit);
     queue.stall(700);
     broker.run(200 * millisecond);
-    return wait_of(broker, usage, Call::notify_below, 45, 3 * second);
+    return wait_of(broker, usage, Call::notify_below, 45, 1'500 * millisecond);
 }
 TEST_CASE("watermark_beside_stalled_consumer") { expect(watermark_beside_stalled_consumer<false>()); }
 TEST_CASE("watermark_beside_stalled_consumer_at_own_limit") { expect(watermark_beside_stalled_consumer<true>()); }
@@ -298,7 +298,7 @@ TEST_CASE("watermark_just_above_stalled_window") {
     queue.stall(200);
     broker.run(200 * millisecond);
     queue.set_read_ahead(false);
-    expect(wait_of(broker, queue.usage(), Call::notify_below, 10, 3 * second));
+    expect(wait_of(broker, queue.usage(), Call::notify_below, 10, 1'500 * millisecond));
 }
 
 // Each low-watermark notification fires immediately, so read-ahead has no reason to pause.
