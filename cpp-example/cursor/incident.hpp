@@ -26,6 +26,9 @@ struct CursorSettings {
     // The backlog of all queues together is six times the limit.
     std::uint64_t messages_per_queue() const { return std::max<std::uint64_t>(6 * limit / message_size / queues, 1); }
 
+    // If so, a group gets no page size, because the library's default has as many messages.
+    bool has_default_page() const { return page == CursorSettings{}.page && message_size == CursorSettings{}.message_size; }
+
     // Returns qc_cursor_options or qc_queue_options with the same page size as the baselines.
     template <typename QueueOptions>
     QueueOptions page_options() const {

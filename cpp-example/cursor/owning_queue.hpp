@@ -26,7 +26,7 @@ class OwningQueue {
     };
 
     OwningQueue(Memory& broker, Store& store, const CursorSettings& settings, std::uint64_t limit_bytes = 0) : group_(broker.group) {
-        auto options = settings.page_options<qc_queue_options>();
+        auto options = settings.has_default_page() ? qc_queue_options{} : settings.page_options<qc_queue_options>();
         options.limit_bytes = limit_bytes;
         id_ = group_.add_queue(std::make_shared<Reader>(Reader{store}), options);
     }
