@@ -53,7 +53,7 @@ def loads(suite: str, variables: str = "") -> Test:
     """The library does not check its invariants after each call here, because that takes most of a workload's time."""
     return Test("cargo build --profile test --config profile.test.debug-assertions=false --locked --quiet"
                 " --target-dir target/unchecked && scripts/link-soname.sh target/unchecked/debug",
-                f"LIBRARY=target/unchecked/debug/libqueuecore.so {variables} tests/loads/run.sh {suite}")
+                f"TEST_TIMEOUT=300 LIBRARY=target/unchecked/debug/libqueuecore.so {variables} tests/loads/run.sh {suite}")
 
 
 REPLAY = f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}'
