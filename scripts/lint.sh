@@ -7,7 +7,8 @@ source scripts/common.sh
 # sources PATTERN: prints the matching files that are in the working tree and not ignored, wherever they are.
 sources() { git ls-files --cached --others --exclude-standard -- "$1" | grep --invert-match --line-regexp --fixed-strings "$(git ls-files --deleted)"; }
 
-echo "format" && cargo fmt --all --check && rustfmt --edition 2024 --check fuzz/stomp.rs
+echo "format" && cargo fmt --all --check
+rustfmt --edition 2024 --check fuzz/stomp.rs
 echo "C and C++ format" && scripts/format-cpp.sh --check
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
 # In the workspace, the features are unified, so the build without the C API needs its own check.
