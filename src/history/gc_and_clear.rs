@@ -33,7 +33,7 @@ impl History {
     /// Visits up to `max` old records, and removes expired keys. Call it from a timer on every history, because
     /// occasional inserts remove too few keys after a burst. Repeat the call until [`more`](Cleaned::more) is false or
     /// a few milliseconds have passed, since one call per tick falls behind too. If no message has arrived since the
-    /// last call, or for a window, it also frees the memory that is kept for the next burst.
+    /// last call, or for a nonzero window, it also frees the memory that is kept for the next burst.
     pub fn gc(&mut self, now: i64, max: usize) -> Cleaned {
         let (deadline, end) = (self.deadline(now), self.log.end_marker());
         let is_idle =

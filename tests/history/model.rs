@@ -515,6 +515,10 @@ fn run<S: Subject>(mut random: Random, plan: Plan) {
         test.end(key, false);
     }
     test.now += 1 << 40;
+    if test.window == 0 {
+        // Without a window, the history counts as idle only once no message has arrived between two calls.
+        test.history.gc(test.now, 1000);
+    }
     while test.history.gc(test.now, 1000).1 {}
     let (live, remembered, bytes, _) = test.history.stats();
     assert_eq!((live, remembered), (0, 0));
@@ -524,6 +528,8 @@ fn run<S: Subject>(mut random: Random, plan: Plan) {
 /// Runs a plan with several seeds, in Rust and in C.
 fn run_all(seeds: u64, plan: Plan) {
     for seed in 0..seeds * rounds() {
+        // The test harness shows this output only after a failure.
+        println!("seed {seed}, is_wild: {}", plan.is_wild);
         run::<History>(Random::new(seed), plan);
         // These tests declare the C functions with `int` for the enum `qc_status`, which Miri does not take for the same type.
         if !cfg!(miri) {
