@@ -72,18 +72,18 @@ def crash_of(kind: str, messages: int, sizes: tuple[int, ...] = (1000,), acknowl
 
 def crash_with_reused_overflow_pages(kind: str) -> Crash:
     """Large messages get the pages of acknowledged ones, whatever the timing of the commits."""
-    bodies = [b"%d " % number + b"%d" % number * size for number, size in enumerate([10, *[20_000] * 7, 10, 10])]
+    bodies = [b"%d " % number + b"%d" % number * size for number, size in enumerate([10, *[20_000] * 12, 10, 10])]
     with contextlib.closing(StoreBroker(kind)) as broker:
         broker.start()
         producer = broker.connect()
         for number, body in enumerate(bodies):
             producer.call("SEND", {"destination": QUEUE, "content-length": len(body)}, body)
-            if number == 5:
+            if number == 6:
                 consumer = broker.connect().subscribe(QUEUE)
-                consumer.consume(4)
+                consumer.consume(6)
                 consumer.disconnect()  # waits for the delete
         broker.kill()
-        return Crash(kind, broker.database.read_bytes(), log_of(broker).read_bytes(), set(bodies), set(bodies[4:]))
+        return Crash(kind, broker.database.read_bytes(), log_of(broker).read_bytes(), set(bodies), set(bodies[6:]))
 
 
 def log_of(broker: StoreBroker) -> Path:
@@ -314,6 +314,18 @@ class CorruptLog(StoreTest):
                 saved, report = self.salvage(broker)
                 self.assertEqual(len(saved - crash.published), 0, f"messages were altered: {report}")
                 self.assertEqual(len(in_file & crash.unacknowledged - saved), 0, f"messages were lost: {report}")
+
+    def test_salvage_does_not_mix_the_pages_of_two_commits_whose_boundary_is_lost(self) -> None:
+        for crash in map(crash_with_reused_overflow_pages, KINDS):
+            ends, frames = crash.commit_ends(), list(crash.reused_overflow_frames())
+            self.assertTrue(frames)
+            for at in frames:
+                # Merge the commits up to this frame, so that one commit seems to have both versions of its page.
+                log = erase(crash.log, at, 24)
+                for end in (end for end in ends[1:] if end <= at):
+                    log = erase(log, end - FRAME + 4, 4)
+                saved, report = self.salvage(self.lay_out(crash, log))
+                self.assertEqual(len(saved - crash.published), 0, f"messages were altered: {report}")
 
     def test_salvage_keeps_a_large_message_if_a_later_frame_replaces_its_corrupt_leaf(self) -> None:
         for crash in (crash_of(kind, 7, (20_000,)) for kind in KINDS):
