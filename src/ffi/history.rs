@@ -514,12 +514,12 @@ unsafe fn write_records(
     }
 }
 
-/// Visits up to max old records, and removes expired keys. *more becomes 1 if there are more keys to remove, or more
-/// memory to free. removed and more may be NULL.
+/// Visits up to max old records, and removes expired keys. *more becomes 1 if the call has stopped with keys to remove
+/// or memory to free. removed and more may be NULL.
 ///
 /// Call it from a timer on every history, because occasional inserts remove too few keys after a burst. Repeat the call
 /// until *more is 0 or a few milliseconds have passed, since one call per tick falls behind too. If no message has
-/// arrived since the last call, or for a window, it also frees the memory that is kept for the next burst.
+/// arrived since the last call, or for a nonzero window, it also frees the memory that is kept for the next burst.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn qc_history_gc(
     history: *mut qc_history,

@@ -25,7 +25,7 @@ const VISITS_PER_FREE: usize = 8;
 pub struct Cleaned {
     /// The number of keys that the call has removed.
     pub removed: usize,
-    /// Whether another call would remove more keys, or free more memory.
+    /// Whether the call has stopped with keys to remove or memory to free.
     pub more: bool,
 }
 
