@@ -12,7 +12,7 @@ source scripts/common.sh
 scratch=$target/lint
 baseline=9f67689
 last_before_moves=37299e3 # files that moved before this commit lost their exemption, and are still checked
-last_passed=78d0265e # when this script gets slow, name a newer commit at which it has passed
+last_passed=d0d4667d # when this script gets slow, name a newer commit at which it has passed
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
 # files_since COMMIT FILTER: prints the sources that match this --diff-filter of git, and the untracked ones.
