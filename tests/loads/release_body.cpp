@@ -130,9 +130,10 @@ TEST_CASE("batches_beside_frozen_sockets") {
 }
 
 // Each consumer pulls once every two seconds, and ignores next_ready(), so its page waits for the next pull.
-Counts drain_on_timers(const Rules& rules) {
-    Releasing broker(rules);
-    broker.world.releases_manually = !rules.reclaim_percent;
+Counts drain_on_timers(Nanoseconds tick) {
+    Setup setup{limit};
+    setup.tick = tick;
+    Releasing broker({}, setup);
     std::vector<Queue*> queues;
     for (Count i = 0; i < 200; ++i) {
         Queue* const queue = queues.emplace_back(&broker.add_connected(5'000));
@@ -143,13 +144,13 @@ Counts drain_on_timers(const Rules& rules) {
     return broker.measure(queues, 60 * second);
 }
 
-// The cost of expiring credit, compared with a broker that calls release_body() itself.
+// The cost of expiring credit, compared with a broker whose 100 ticks take longer than the wait between two pulls.
 TEST_CASE("consumers_that_pull_only_on_a_timer") {
-    const Counts manual = drain_on_timers({std::nullopt}), expiring = drain_on_timers({});
+    const Counts lasting = drain_on_timers(25 * millisecond), expiring = drain_on_timers(10 * millisecond);
     const auto percent_per_message = [&](Count Counts::* count) {
-        return 100 * (expiring.*count) * manual.delivered / (manual.*count) / expiring.delivered;
+        return 100 * (expiring.*count) * lasting.delivered / (lasting.*count) / expiring.delivered;
     };
-    std::cout << "they receive " << 100 * expiring.delivered / manual.delivered << " % of the messages, and load "
+    std::cout << "they receive " << 100 * expiring.delivered / lasting.delivered << " % of the messages, and load "
               << percent_per_message(&Counts::loaded) << " % of the rows per message\n";
     expect({percent_per_message(&Counts::reads), 150, "% of the reads per message"});
 }
