@@ -514,8 +514,8 @@ unsafe fn write_records(
     }
 }
 
-/// Visits up to max old records, and removes expired keys. *more becomes 1 if the call has stopped with keys to remove
-/// or memory to free. removed and more may be NULL.
+/// Visits up to max old records, and removes expired keys. *more becomes 1 if the cleanup is not finished, and you
+/// should call again. removed and more may be NULL.
 ///
 /// Call it from a timer on every history, because occasional inserts remove too few keys after a burst. Repeat the call
 /// until *more is 0 or a few milliseconds have passed, since one call per tick falls behind too. If no message has

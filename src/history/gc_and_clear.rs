@@ -25,7 +25,7 @@ const VISITS_PER_FREE: usize = 8;
 pub struct Cleaned {
     /// The number of keys that the call has removed.
     pub removed: usize,
-    /// Whether the call has stopped with keys to remove or memory to free.
+    /// Whether the cleanup is not finished, and you should call again.
     pub more: bool,
 }
 
