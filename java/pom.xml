@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.queuecore</groupId>
   <artifactId>queuecore-parent</artifactId>
-  <version>0.3.0</version>
+  <version>0.4.0</version>
   <packaging>pom</packaging>
   <name>queuecore for Java</name>
   <description>The common settings of the Java modules</description>

@@ -5,7 +5,7 @@
   <parent>
     <groupId>org.queuecore</groupId>
     <artifactId>queuecore-parent</artifactId>
-    <version>0.3.0</version>
+    <version>0.4.0</version>
   </parent>
   <artifactId>broker-jars</artifactId>
   <packaging>pom</packaging>

@@ -152,7 +152,7 @@ public final class NativeLibrary {
     /**
      * Returns the version of the library.
      *
-     * @return for example "0.3.0"
+     * @return for example "0.4.0"
      * @throws UnsatisfiedLinkError as {@link #load} does
      */
     public static String version() {
