@@ -1,4 +1,4 @@
-// The seeds that a command line asks for.
+// The seeds that a command line or the environment asks for.
 #ifndef QUEUECORE_TESTS_HARNESS_SEEDS_HPP
 #define QUEUECORE_TESTS_HARNESS_SEEDS_HPP
 
@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <iostream>
+#include <ranges>
 #include <string_view>
 
 // Ends the program if the argument is not a number.
@@ -16,6 +17,16 @@ inline std::uint64_t parse_number(std::string_view argument) {
     if (parsed.ec == std::errc() && parsed.ptr == end) return number;
     std::cerr << "'" << argument << "' is not a number from 0\n";
     std::exit(2);
+}
+
+// Returns the seeds of a seeded test: `full_count` of them with TEST_SCALE=full, and otherwise `sample_count`. SEEDS
+// overrides the count, and FIRST_SEED the first seed.
+inline auto seeds(std::uint64_t sample_count, std::uint64_t full_count, std::uint64_t first = 0) {
+    const char* scale = std::getenv("TEST_SCALE");
+    std::uint64_t count = scale != nullptr && std::string_view(scale) == "full" ? full_count : sample_count;
+    if (const char* text = std::getenv("SEEDS")) count = parse_number(text);
+    if (const char* text = std::getenv("FIRST_SEED")) first = parse_number(text);
+    return std::views::iota(first, first + count);
 }
 
 // Calls `play` with each seed of the arguments FIRST_SEED and COUNT.

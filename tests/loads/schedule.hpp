@@ -2,6 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
 #define QUEUECORE_TESTS_LOADS_SCHEDULE_HPP
 
+#include "../harness/memory_cap.hpp"
 #include "../harness/simulated_clock.hpp"
 #include "../harness/units.hpp"
 
