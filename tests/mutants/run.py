@@ -15,7 +15,7 @@ from typing import NamedTuple
 TOP = Path(__file__).resolve().parents[2]
 TARGET = (TOP / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 COPY = TARGET / "mutants"
-DIGESTS = "tests/trace/group_digests.txt"
+DIGESTS = "tests/model/group_digests.txt"
 FAILURE = re.compile(rb"--- FAILED$|: ERROR: ")  # as printed by `cargo test --quiet` and by doctest
 
 
@@ -128,7 +128,7 @@ def main() -> int:
     numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
     subprocess.run([TOP / "scripts/install-deps.sh", "doctest", "mutants"], check=True)
     # This builds the program that replays the digests.
-    subprocess.run([TOP / "tests/trace/run.sh", "check"], env={**os.environ, "PARTS": "groups"}, check=True)
+    subprocess.run([TOP / "tests/model/run.sh", "check"], env={**os.environ, "PARTS": "groups"}, check=True)
     # With new times, or Cargo would keep the last mutant's library.
     ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
     shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)

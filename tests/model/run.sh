@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Detects changes in the behaviour of cursors and groups. The script runs the deterministic broker simulations in
-# tests/trace, one per random seed, and compares digests of their events.
+# tests/model, one per random seed, and compares digests of their events.
 #
-#   run.sh check                       checks that the current library produces the digests recorded in tests/trace
+#   run.sh check                       checks that the current library produces the digests recorded in tests/model
 #   run.sh update                      records new digests, after an intended change of behaviour
 #   run.sh compare OLD [FIRST [COUNT]] prints the first event that differs between OLD (a commit or a libqueuecore.so)
 #                                      and the current library. Runs COUNT seeds of each part (see PARTS), starting at
@@ -38,7 +38,7 @@ choose_part() {
         reclaiming) program=groups digests=reclaiming_digests.txt first_seed=3000000 pinned_seeds=400 newest_call=qc_group_sent ;;
         *) refuse "Unknown part '$part' in PARTS. Choose from cursors, groups, tuned and reclaiming" ;;
     esac
-    digests=tests/trace/$digests
+    digests=tests/model/$digests
 }
 
 # play old|new ARGUMENT...: runs the selected simulation program with the old or the new library.
@@ -50,7 +50,7 @@ build_program() {
     [[ ${built_program:-} != "$program" ]] || return 0
     directory_of[new]=$(loadable_library "$library")
     mkdir -p "$work"
-    g++ -std=c++23 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Wl,-z,lazy -Iinclude "tests/trace/$program.cpp" \
+    g++ -std=c++23 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Wl,-z,lazy -Iinclude "tests/model/$program.cpp" \
         -L"${directory_of[new]}" -lqueuecore -o "$work/$program"
     built_program=$program
 }
@@ -61,8 +61,8 @@ check_digests() {
     play new digests "$first_seed" "$pinned_seeds" >"$work/new.txt"
     if ! cmp --quiet "$digests" "$work/new.txt"; then
         echo "The brokers of the part '$part' behave differently, first in seed $(first_seed_that_differs "$digests" "$work/new.txt")."
-        echo "To see the difference:      tests/trace/run.sh compare $(git log -1 --follow --diff-filter=AM --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
-        echo "If the change is intended:  tests/trace/run.sh update"
+        echo "To see the difference:      tests/model/run.sh compare $(git log -1 --follow --diff-filter=AM --format=%h -- "$digests" 2>/dev/null || echo COMMIT)"
+        echo "If the change is intended:  tests/model/run.sh update"
         exit 1
     fi
     pass "$pinned_seeds seeded brokers behave as pinned: $part"
@@ -106,7 +106,7 @@ compare() {
 
 case ${1:-}:$# in
     check:1 | update:1 | compare:[234]) ;;
-    *) sed -n '2,/^set /s/^# \?//p' tests/trace/run.sh >&2 && exit 2 ;;
+    *) sed -n '2,/^set /s/^# \?//p' tests/model/run.sh >&2 && exit 2 ;;
 esac
 scripts/install-deps.sh cpp
 [[ -n ${LIBRARY:-} ]] || make build

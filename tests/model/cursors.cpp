@@ -1,4 +1,4 @@
-// The trace of bare cursors, for tests/trace/run.sh. It is a program of its own, so that it runs with libraries that have no groups.
+// The trace of bare cursors, for tests/model/run.sh. It is a program of its own, so that it runs with libraries that have no groups.
 #include "cursor_broker.hpp"
 #include "program.hpp"
 

@@ -1,4 +1,4 @@
-// The trace of groups, for tests/trace/run.sh.
+// The trace of groups, for tests/model/run.sh.
 #include "group_broker.hpp"
 #include "program.hpp"
 
