@@ -19,6 +19,21 @@ const WITH_THEIR_VALUES: &str = "\
     02000000000000000000000000000000 0200000000000000 \
     37d6dbb2be851b32";
 
+/// The parts of two snapshots that commit cc2efb0d has saved, without and with `remember_values`. It had stored the
+/// numbers 1 and 2 at `clock::START`, and the number 3 half a window later. Never change these either.
+const SNAPSHOT_WITHOUT_VALUES: [&str; 2] = [
+    WITHOUT_VALUES,
+    "5144 01 10 01000000 008806feeae2fa18 cb1e719d0bf1f7ae \
+     03000000000000000000000000000000 \
+     4133f9326a133f8a",
+];
+const SNAPSHOT_WITH_VALUES: [&str; 2] = [
+    WITH_THEIR_VALUES,
+    "5144 01 18 01000000 008806feeae2fa18 cb1e719d0bf1f7ae \
+     03000000000000000000000000000000 0300000000000000 \
+     6ce4c1cbc7e92d1e",
+];
+
 fn bytes_of(hex: &str) -> Vec<u8> {
     let digits = hex.replace(' ', "");
     (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
@@ -78,6 +93,61 @@ fn format_1_keeps_loading() {
         let mut dedup = new(WITH_VALUES);
         assert_eq!(dedup.load(&bytes_of(hex)), Ok(2));
         assert_eq!(publish(&mut dedup, 2), Outcome::Duplicate(value));
+    }
+}
+
+#[test]
+fn a_released_snapshot_keeps_its_ids_their_values_and_their_ages() {
+    clock::advance(WINDOW / 2);
+    let snapshots = [(SNAPSHOT_WITHOUT_VALUES, [0, 0, 0]), (SNAPSHOT_WITH_VALUES, [1, 2, 3])];
+    for (parts, values) in snapshots {
+        let (mut in_parts, mut at_once) = (new(WITH_VALUES), new(WITH_VALUES));
+        assert_eq!(parts.map(|part| in_parts.load(&bytes_of(part))), [Ok(2), Ok(1)]);
+        assert_eq!(at_once.load(&bytes_of(&parts.concat())), Ok(3));
+        for dedup in [&mut in_parts, &mut at_once] {
+            assert_eq!([1, 2, 3].map(|number| publish(dedup, number)), values.map(Outcome::Duplicate));
+        }
+    }
+    clock::advance(WINDOW * 3 / 4);
+    for (parts, values) in snapshots {
+        let mut dedup = new(WITH_VALUES);
+        assert_eq!(dedup.load(&bytes_of(&parts.concat())), Ok(1));
+        assert_eq!(publish(&mut dedup, 1), Outcome::Stored(1));
+        assert_eq!(publish(&mut dedup, 3), Outcome::Duplicate(values[2]));
+    }
+}
+
+/// Stored receipts contain these keys, so any other result would let a retry through after an upgrade. They come from
+/// commit cc2efb0d with `SECRET`, by default and with `id_alone`.
+#[test]
+fn a_retry_gets_the_key_that_a_released_library_has_stored() {
+    let long = Vec::from_iter((0..=255).cycle().take(1000));
+    let messages: [([&[u8]; 4], _); 6] = [
+        (
+            [b"orders", b"shop", b"42", b"body"],
+            "670284e6aa29fddb0314e1ea98d17b87 35316726ee12fff060fc618b9fdbc480",
+        ),
+        (
+            [b"orders", b"", b"42", b"body"],
+            "ab724b9031eed8adc80a923f9aa9fbd3 0f1bf321ae85883b2e36f035d520a756",
+        ),
+        (
+            [b"orders", b"shop", b"42", b""],
+            "30dc3b773ecab7d1f099f09de436d1a0 35316726ee12fff060fc618b9fdbc480",
+        ),
+        ([b"", b"shop", b"42", b"body"], "ad11fc4912e847d10a44df7080a83a33 aea2da7763158f0f28460244d3455897"),
+        ([b"", b"", b"\0", b""], "17bd7f4a145f4056f9b965791e0b08e5 e77fa6959c5a983b50acad3c11e26df4"),
+        (
+            [&long[..17], &long[..64], &long[..255], &long],
+            "ca6d91dd5f0e39621bdd87cac6e470a1 32afc5670063885deb6cb80c36b18274",
+        ),
+    ];
+    let deduplicators = [false, true].map(|id_alone| new(Options { id_alone, ..Options::default() }));
+    for ([queue, producer, id, body], hex) in messages {
+        for (dedup, stored) in deduplicators.iter().zip(hex.split(' ')) {
+            assert_eq!(dedup.key_of(queue, producer, id, body).map(Vec::from), Some(bytes_of(stored)));
+            assert_eq!(dedup.key_of(queue, producer, b"", body), None);
+        }
     }
 }
 
