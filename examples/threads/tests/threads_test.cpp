@@ -4,6 +4,7 @@
 #include "../../broker/tests/busy_neighbours.hpp"
 #include "../../broker/tests/missing_rows.hpp"
 #include "../../broker/tests/shared_connections.hpp"
+#include "publish_lock.hpp"
 
 TEST_CASE("a_former_consumer_cannot_acknowledge") {
     Rig rig;
