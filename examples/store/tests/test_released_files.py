@@ -22,11 +22,12 @@ SIZES = {"/queue/orders": 100, "/queue/files": 40_000}
 PUBLISHED, ACKNOWLEDGED = 30, 10
 
 
-def write_archive(path: str) -> None:
-    def anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
-        member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
-        return member
+def anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
+    member.uid, member.gid, member.uname, member.gname = 0, 0, "", ""
+    return member
 
+
+def write_archive(path: str) -> None:
     with tarfile.open(path, "w:xz") as archive:
         for kind, ending in itertools.product(KINDS, ENDINGS):
             with contextlib.closing(StoreBroker(kind)) as broker:
