@@ -1,7 +1,7 @@
 # The examples' builds, tests and benchmarks. The Makefile includes this file, so paths start at the repository's root.
 
-.PHONY: build-stomp-broker test-rust-examples test-monitoring test-fan-out-loads
-.PHONY: test-crashes-sample test-crashes bench-fan-out bench-broker bench-stomp
+.PHONY: build-stomp-broker test-rust-examples test-monitoring
+.PHONY: test-crashes-sample test-crashes bench-broker bench-stomp
 
 ##@ The examples (test-docs runs their other tests)
 # `.ci/run` sets QUICK_STOMP_BUILD, because full optimization takes longer than the tests. `make test-all` does not set it.
@@ -19,9 +19,6 @@ test-rust-examples: build-stomp-broker ## Test the STOMP broker in examples/, al
 test-monitoring: ## Check the exported metrics and the alert rules with promtool and simulated brokers
 	@examples/prometheus/tests/run.sh
 
-test-fan-out-loads: ## Run the fan-out example through seeded workloads (LOADS); test-loads includes this
-	@examples/fan_out/tests/run-workloads.sh
-
 test-crashes-sample: ## Test both reference brokers' stores with 25 simulated power losses, and corrupt and old files
 	@examples/store/tests/run.sh
 
@@ -30,10 +27,6 @@ test-crashes: build ## Simulate 1,000 power losses per reference broker (SEEDS),
 	@scripts/install-deps.sh doctest
 	@g++ -std=c++23 -O2 -Iinclude examples/broker/tests/crash_test.cpp tests/harness/doctest_main.cpp -L$(target)/release -lqueuecore -lsqlite3 -pthread -o $(target)/crash-test
 	@KILLS=$${KILLS:-100} LD_LIBRARY_PATH=$(target)/release $(with_timeout) $(target)/crash-test
-
-bench-fan-out: build bench-deps ## Compare topic logs with a queue per subscriber and two hand-written caches (3 minutes)
-	@$(call build_benches,bench-fan-out bench-fan-out-cpu)
-	@{ $(benches)/bench-fan-out && $(benches)/bench-fan-out-cpu; } | tee $(target)/bench/fan-out.txt
 
 bench-broker: build bench-deps ## Measure the C++ reference broker end to end (45 minutes; options: ROUNDS, WORKLOAD)
 	@$(call build_benches,bench-broker)

@@ -17,9 +17,8 @@ class DatabaseFile : LockFile, LogCheck, LogReserve, public Sqlite {
     static constexpr std::uint64_t max_log_bytes = Checkpoints::max_log_bytes; ///< SQLite's log is a second file.
 
     /// Everything that can be read afterwards is durable. It needs no free disk space for an existing database.
-    /// `advice` follows each error that means that the files are corrupt.
-    DatabaseFile(const std::string& path, std::uint64_t max_bytes, const char* advice = salvage_advice)
-        : LockFile(path), LogCheck(real_path, advice), LogReserve(real_path), Sqlite(create_if_missing(path), advice), checkpoints_(*this) {
+    DatabaseFile(const std::string& path, std::uint64_t max_bytes)
+        : LockFile(path), LogCheck(real_path), LogReserve(real_path), Sqlite(create_if_missing(path)), checkpoints_(*this) {
         const std::uint64_t max_pages = std::max<std::uint64_t>(max_bytes / number("PRAGMA page_size"), 1);
         run("PRAGMA synchronous = FULL");  // every commit is flushed before it is confirmed
         run("PRAGMA secure_delete = OFF"); // some distributions overwrite deleted rows by default

@@ -27,7 +27,7 @@ namespace example {
 /// Create it before the first connection. SQLite has no locks on the log, so a second descriptor does no harm here.
 class LogCheck {
   public:
-    explicit LogCheck(const std::string& database, const char* advice = salvage_advice) {
+    explicit LogCheck(const std::string& database) {
         const std::string path = database + "-wal";
         std::ifstream log(path, std::ios::binary);
         if (!log && errno == ENOENT) return;
@@ -39,9 +39,9 @@ class LogCheck {
             throw DatabaseError(path + (state == State::corrupt ? " is corrupt, and" : " has commits, but") +
                                 " its database is missing or empty. Put the database back if it was moved, or delete"
                                 " this log to start afresh without its messages. Otherwise, treat the store as corrupt" +
-                                advice);
+                                salvage_advice);
         }
-        if (state == State::corrupt) throw DatabaseError(path + " is corrupt, and starting would lose confirmed messages" + advice);
+        if (state == State::corrupt) throw DatabaseError(path + " is corrupt, and starting would lose confirmed messages" + salvage_advice);
         if (is_repaired) write_header(path, header);
         is_log_torn = state == State::torn;
         if (!is_log_torn) return;

@@ -21,7 +21,6 @@ class Sqlite {
     struct Row {
         std::uint64_t number(int column) const { return sqlite3_column_int64(statement, column); }
 
-        bool is_null(int column) const { return sqlite3_column_type(statement, column) == SQLITE_NULL; }
         bool is_number(int column) const { return sqlite3_column_type(statement, column) == SQLITE_INTEGER; }
 
         std::string bytes(int column) const {
@@ -35,8 +34,7 @@ class Sqlite {
     /// Returns whether it wants another row.
     using OnRow = std::function<bool(const Row&)>;
 
-    /// `advice` follows each error that means that the file is corrupt.
-    explicit Sqlite(const std::string& path, const char* advice = salvage_advice) : advice_(advice) {
+    explicit Sqlite(const std::string& path) {
         sqlite3* connection = nullptr;
         const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
         const int status = sqlite3_open_v2(path.c_str(), &connection, flags, nullptr);
@@ -91,7 +89,7 @@ class Sqlite {
         if (status == SQLITE_BUSY || status == SQLITE_FULL || status == SQLITE_IOERR) throw TemporaryError(reason);
         if (status != SQLITE_CORRUPT && status != SQLITE_NOTADB) throw DatabaseError(reason);
         has_met_corruption_ = true;
-        throw DatabaseError(reason + advice_);
+        throw DatabaseError(reason + salvage_advice);
     }
 
     bool has_met_corruption() const { return has_met_corruption_; }
@@ -115,7 +113,6 @@ class Sqlite {
         return sqlite3_bind_blob64(statement, place, bytes.data(), bytes.size(), SQLITE_STATIC);
     }
 
-    const char* advice_;
     std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, sqlite3_close};
     std::map<std::string, Statement, std::less<>> statements_;
     bool has_met_corruption_ = false;

@@ -1,10 +1,10 @@
 // Orders the publishers of a broker that has a queue per subscriber, in several groups on several threads.
-#ifndef FAN_OUT_PUBLISH_LOCK_HPP
-#define FAN_OUT_PUBLISH_LOCK_HPP
+#ifndef EXAMPLE_THREADS_PUBLISH_LOCK_HPP
+#define EXAMPLE_THREADS_PUBLISH_LOCK_HPP
 
 #include <mutex>
 
-namespace fan_out {
+namespace example {
 
 /// A message's ID is its sequence in every queue, and a queue refuses a push below its newest sequence. The groups' locks
 /// cannot keep that order, because the subscribers are in several groups and calls of SharedGroups do not nest.
@@ -27,6 +27,6 @@ class PublishLock {
     std::mutex mutex_;
 };
 
-} // namespace fan_out
+} // namespace example
 
 #endif

@@ -16,7 +16,7 @@ target_compile_options(doctest_main PRIVATE -O0)
 link_libraries(doctest_main)
 
 # The examples' multithreaded tests run here too. Optimizing them would take longer than it saves.
-foreach(example threads broker fan_out integration)
+foreach(example threads broker integration)
   list(APPEND example_tests ../../examples/${example}/tests/${example}_test.cpp)
 endforeach()
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # run.sh [UNITTEST ARGUMENT...]: tests the stores of the example brokers. The arguments go to unittest, for example
 # `-v test_salvage` or `-k checkpoint`. SEEDS sets the number of simulated power losses per broker, and FIRST_SEED sets
-# the first random seed. Set CPP_BROKER, STOMP_BROKER or TOPIC_BROKER to test another broker executable.
+# the first random seed. Set CPP_BROKER or STOMP_BROKER to test another broker executable.
 set -euo pipefail
-for name in CPP_BROKER STOMP_BROKER TOPIC_BROKER; do
+for name in CPP_BROKER STOMP_BROKER; do
     [[ ${!name:-} == */* ]] || continue # a bare name is looked up in PATH
     path=$(realpath -e "${!name}")
     export "$name=$path"
@@ -29,12 +29,6 @@ if [[ ! -v CPP_BROKER ]]; then
     export CPP_BROKER=$programs/cpp-broker
     if is_outdated "$CPP_BROKER" $sources/stomp_adapter.cpp examples/{.,broker,store,prometheus}/*.hpp include; then
         compile_example $sources/stomp_adapter.cpp "$CPP_BROKER" -Werror
-    fi
-fi
-if [[ ! -v TOPIC_BROKER ]]; then
-    export TOPIC_BROKER=$programs/topic-broker
-    if is_outdated "$TOPIC_BROKER" $sources/topic_broker.cpp examples/{.,fan_out,store}/*.hpp include; then
-        compile_example $sources/topic_broker.cpp "$TOPIC_BROKER" -Werror
     fi
 fi
 

@@ -119,9 +119,9 @@ class SalvageTest(StoreTest):
         self.assertEqual(snapshot(self.old.data), before, "the original has changed")
         return result
 
-    def assert_refused(self, reason: str, **popen: Any) -> None:
+    def assert_refused(self, reason: str, *options: str, **popen: Any) -> None:
         files = set(self.new.data.parent.rglob("*"))
-        result = self.run_tool(**popen)
+        result = self.run_tool(*options, **popen)
         self.assertRegex(result.stderr, f"^salvage.py: .*{reason}")
         self.assertEqual(result.returncode, 1)
         self.assertEqual(set(self.new.data.parent.rglob("*")), files, "the tool has left files behind")
@@ -252,6 +252,14 @@ class SalvageTest(StoreTest):
         self.assert_refused("--store")
         self.salvage(COMPLETE, "--store", "stomp" if self.is_stomp else "cpp")
         self.assertEqual(self.deliveries(), STORED)
+
+    @for_both_brokers
+    def test_another_programs_database_is_not_reported_as_an_empty_store(self) -> None:
+        self.old.database.unlink()
+        with contextlib.closing(sqlite3.connect(self.old.database)) as database:
+            database.executescript(f"PRAGMA page_size = {PAGE}; CREATE TABLE notes AS SELECT 'text'")
+        store = "stomp" if self.is_stomp else "cpp"
+        self.assert_refused(f"found no message of a {store} store", "--store", store)
 
     @for_both_brokers
     def test_a_corrupt_root_loses_nothing_and_restores_no_acknowledged_message(self) -> None:

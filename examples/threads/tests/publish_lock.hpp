@@ -1,4 +1,4 @@
-// Two threads publish to subscribers in two SharedGroups, as the fan-out recipe describes.
+// Two threads publish to subscribers in two SharedGroups, as docs/threads.md describes.
 #ifndef QUEUECORE_TESTS_EXAMPLES_PUBLISH_LOCK_HPP
 #define QUEUECORE_TESTS_EXAMPLES_PUBLISH_LOCK_HPP
 
@@ -10,7 +10,7 @@
 #include <future>
 #include <map>
 
-TEST_CASE("fan_out_publishers_do_not_overtake_each_other") {
+TEST_CASE("publishers_to_several_groups_do_not_overtake_each_other") {
     using Body = std::shared_ptr<const std::string>;
     struct Store {
         static void read(queuecore::owning::Page<Body>& /*page*/) { abort(); } // every message is cached
@@ -23,7 +23,7 @@ TEST_CASE("fan_out_publishers_do_not_overtake_each_other") {
     const queuecore::Usage memory(1 << 20);
     Shared groups[2] = {{memory, serve, [] {}}, {memory, serve, [] {}}};
     std::map<Shared*, qc_queue_id> subscribers;
-    fan_out::PublishLock lock;
+    example::PublishLock lock;
     for (Shared& shared : groups) {
         const auto excluded = lock.exclude_publishers();
         shared.with([&](Shared::Group& group) {
