@@ -3,7 +3,6 @@
 #define EXAMPLE_BROKER_CORE_HPP
 
 #include "../event_loop.hpp"
-#include "../store/spill_store.hpp"
 #include "../store/writer.hpp"
 #include "disk_quota.hpp"
 #include "options.hpp"
@@ -22,7 +21,7 @@ struct Core {
         if (confirm) answers.emplace_back(std::move(confirm), outcome);
     }
 
-    /// A queue reaches the store only with its first durable message, so unused temporary queues cost no writes.
+    /// A queue reaches the store only with its first message, so unused temporary queues cost no writes.
     void store_name(Queue& queue) {
         if (std::exchange(queue.is_stored, true)) return;
         writer.submit(NameQueue{queue.number, queue.name, queue.first_sequence}, [](const NameQueue&, Outcome) {});
@@ -36,10 +35,8 @@ struct Core {
     queuecore::Usage write_budget{options.write_budget}; // limits unfinished writes; it has no parent
     DiskQuota disk{options.disk_quota, store.capacity()};
     PendingDeletes pending_deletes{options.max_pending_deletes};
-    SpillStore spill{store}; // for transient messages
     owning::ReadPool pool{MessageStore::readers, options.read_timeout, [this](std::size_t worker) {
                               store.interrupt(worker); // cancels an overdue query
-                              spill.interrupt(worker); // for transient messages
                           }};
     std::uint64_t last_sequence = 0; ///< The highest that any queue has ever used.
     bool is_stopping = false;        ///< Nothing more is submitted to the writer, or delivered.

@@ -17,13 +17,10 @@ struct Reply {
 
 class Deduplication : public queuecore::Deduplicator<Reply> {
   public:
-    Deduplication(MessageStore& store, const qc_key& secret) : Deduplication(store.limits, secret) {
+    Deduplication(MessageStore& store, const qc_key& secret)
+        : Deduplicator(store.limits.id_window, secret, options_for(store.limits)), secret_(secret) {
         store.load_keys([this](const std::vector<qc_record>& records) { restore(records.data(), records.size()); });
     }
-
-    /// For transient messages, whose IDs are never saved.
-    Deduplication(const StoreLimits& limits, const qc_key& secret)
-        : Deduplicator(limits.id_window, secret, options_for(limits)), secret_(secret) {}
 
     qc_key key_of(const Queue& queue, const std::string& id) {
         const std::uint64_t scope[] = {queue.number, queue.first_sequence}; // IDs are unique per queue

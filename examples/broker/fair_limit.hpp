@@ -26,8 +26,6 @@ class FairLimit {
     explicit FairLimit(std::uint64_t limit) : limit_(limit) {}
 
     std::uint64_t used() const { return used_; }
-    /// No queue is refused while this is false.
-    bool is_nearly_full() const { return used_ + max_headroom() >= limit_; }
 
     bool has_room(const Share& share) const {
         const std::uint64_t of_others = charged_ - share.charged;

@@ -16,7 +16,6 @@ inline constexpr ConnectionId no_connection = 0;
 
 struct Options {
     /// The bytes of unfinished writes, in addition to the memory limit.
-    /// Transient messages that wait for a write have a separate allowance of 1.5 times this.
     std::uint64_t write_budget = 4 << 20;
     /// Producers wait while this many bytes of messages are stored. The rest of the store's capacity() is headroom for
     /// consumers that publish, and must have room for two of the largest messages.
@@ -35,17 +34,9 @@ struct Options {
     std::function<void(const std::string& reason)> on_failure{};
     /// A connection gets no further message while more than this many bytes wait for its socket.
     std::uint64_t max_unsent_bytes = 256 << 10;
-    /// How many sequence numbers are reserved in advance for transient messages. Half of them must outlast the
-    /// slowest commit or outage, counting durable messages too, or transient producers pause. A restart skips the unused
-    /// ones: the store's numbers last for two million restarts with the default, but only 8,192 with the maximum, 2^32.
-    std::uint64_t reserved_sequences = 1 << 24;
     /// A connection times out when it has had a write pending for this long without completing any, and at least half of
     /// the memory limit is in use. Allow enough time for the largest message on your slowest link.
     std::chrono::milliseconds send_timeout{30'000};
-    /// Transient bodies that the group has evicted or released may use this percentage of the memory limit, in addition to
-    /// it, until they are spilled. If they need more, the group evicts all caches that it can. It refers to the limit that
-    /// the broker's own tracker has at startup.
-    int max_evicted_percent = 25;
 };
 
 } // namespace example

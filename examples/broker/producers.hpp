@@ -2,10 +2,10 @@
 //
 // Invariants:
 // 1. A producer's messages are accepted in the order in which it sent them, and only the oldest one waits for anything.
-// 2. One call numbers a durable message, pushes it and submits its write, so all three orders agree.
+// 2. One call numbers a message, pushes it and submits its write, so all three orders agree.
 // 3. The write budget counts a message until its write has an outcome, and the disk quota until it is deleted. The
 //    budget also counts a publish that needs no write while its confirm has to wait, so that those are bounded too.
-// 4. A publish gets its outcome only from a deduplicator's answer, and each call that can produce answers is followed by
+// 4. A publish gets its outcome only from the deduplicator's answer, and each call that can produce answers is followed by
 //    send_answers(). A duplicate of a pending write thus waits for that write, but does not hold back later messages.
 #ifndef EXAMPLE_BROKER_PRODUCERS_HPP
 #define EXAMPLE_BROKER_PRODUCERS_HPP
@@ -13,7 +13,6 @@
 #include "deduplication.hpp"
 #include "delivered_body.hpp"
 #include "ticket.hpp"
-#include "transients.hpp"
 
 namespace example {
 
@@ -22,8 +21,7 @@ using ProducerId = std::uint64_t;
 
 class Producers {
   public:
-    Producers(Core& core, Deduplication& deduplication, Transients& transients, Deduplication& transient_ids)
-        : core_(core), deduplication_(deduplication), transients_(transients), transient_ids_(transient_ids) {}
+    Producers(Core& core, Deduplication& deduplication) : core_(core), deduplication_(deduplication) {}
 
     /// Registers a connection. `resume` runs as an event of its own when the connection may publish again.
     /// Returns 0 if the broker has stopped; publishes then get the outcome `unknown`.
@@ -42,30 +40,26 @@ class Producers {
     ///
     /// The `Body` of a delivery is never a duplicate, so a consumer can pass it on to a retry or dead-letter queue, and
     /// back. Any other body is a duplicate if its queue has stored the same ID within the window.
-    ///
-    /// A transient message is `stored` as soon as it is in its queue, and is gone after a restart; see transients.hpp.
-    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm, Durability durability = Durability::durable) {
+    bool publish(ProducerId id, qc_queue_id queue_id, Body body, Confirm confirm) {
         const auto producer = producers_.find(id);
         if (producer == producers_.end()) { // it was removed, so no client depends on the order
             core_.answer(std::move(confirm), Outcome::unknown);
             return false;
         }
-        // With a shared deduplicator, a transient message could stand in for a durable one and then be lost, and a burst of
-        // them could use up max_ids.
-        Deduplication& ids = durability == Durability::transient ? transient_ids_ : deduplication_;
         const auto queue = core_.find(queue_id);
         const Ticket ticket(producer->second.line, std::move(confirm));
         const bool has_key = !body->id.empty() && !was_delivered(body);
-        const qc_dedup_publish handle = ids.arrive(queue && has_key ? ids.key_of(*queue, body->id) : qc_key{}, id, {ticket, queue_id});
+        const qc_key key = queue && has_key ? deduplication_.key_of(*queue, body->id) : qc_key{};
+        const qc_dedup_publish handle = deduplication_.arrive(key, id, {ticket, queue_id});
         std::deque<Publish>& held = producer->second.held;
-        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), ticket, ids, handle, has_key});
+        Publish& publish = held.emplace_back(Publish{queue_id, std::move(body), ticket, handle, has_key});
         if (core_.is_stopping) {
             drop_held(producer->second);
             return false;
         }
         if (!handle.needs_backpressure) publish.body = nullptr;
         else if (!queue || disk_size_of(publish.body) > core_.store.limits.max_message_bytes) reject(publish, Outcome::rejected);
-        send_answers(ids, Outcome::unknown);
+        send_answers(Outcome::unknown);
         return held.size() == 1 && advance(id, producer->second);
     }
 
@@ -85,7 +79,7 @@ class Producers {
         }
     }
 
-    /// Resumes the producers that wait at max_ids. Call it after the deduplicators have ticked.
+    /// Resumes the producers that wait at max_ids. Call it after the deduplicator has ticked.
     void on_timer() {
         for (const ProducerId id : std::exchange(waiting_for_ids_, {})) {
             if (producers_.contains(id) && !core_.is_stopping) continue_with(id);
@@ -101,7 +95,6 @@ class Producers {
         qc_queue_id queue;
         Body body; // null once only its confirm remains
         Ticket ticket;
-        Deduplication& ids;
         qc_dedup_publish handle;
         bool has_key;
         queuecore::Reservation disk{}, disk_mirror{}, budget{};
@@ -114,40 +107,42 @@ class Producers {
         std::shared_ptr<Ticket::Line> line = std::make_shared<Ticket::Line>();
         queuecore::Usage* tracker = nullptr; // at which the oldest message has made `request`
         std::optional<queuecore::Usage::Request> request{};
-        std::uint64_t spill_wait = 0; // for transient messages
     };
 
     static constexpr std::uint64_t budget_for_confirm = 256; // its ticket and its callbacks
     static std::uint64_t budget_for(const Body& body) { return size_of(body) + sizeof(Change); }
 
     // `failure` is the outcome of any publish that the last call has rejected.
-    void send_answers(Deduplication& ids, Outcome failure) {
-        while (const auto answer = ids.next_answer()) {
+    void send_answers(Outcome failure) {
+        while (const auto answer = deduplication_.next_answer()) {
             const auto& [ticket, queue] = answer->reply;
             if (!answer->is_stored) ticket.answer(core_, answer->is_refused ? Outcome::unknown : failure);
             else ticket.answer(core_, core_.group.contains(queue) ? Outcome::stored : Outcome::rejected); // or deleted with its queue
         }
     }
 
-    // Calls `submit` unless the message is a duplicate.
-    template <typename Submit>
-    void write(Publish& publish, Submit submit) {
-        publish.ids.begin_write(publish.handle, submit);
+    // Returns false if the message needs no write, because it is a duplicate.
+    bool write(Queue& queue, Publish& publish) {
+        bool is_submitted = false;
+        deduplication_.begin_write(publish.handle, [&](const qc_dedup_write& pending) {
+            accept(queue, publish, pending);
+            is_submitted = true;
+        });
         publish.body = nullptr;
-        send_answers(publish.ids, Outcome::unknown);
+        send_answers(Outcome::unknown);
+        return is_submitted;
     }
 
     // A publish that already has an outcome keeps it.
     void reject(Publish& publish, Outcome outcome) {
-        publish.ids.reject(publish.handle);
+        deduplication_.reject(publish.handle);
         publish.body = nullptr;
-        send_answers(publish.ids, outcome);
+        send_answers(outcome);
     }
 
     void drop_held(Producer& producer) {
         if (producer.request) producer.tracker->cancel(*producer.request); // if it is too late, admit() cleans up
         producer.request.reset();
-        if (!producer.held.empty()) transients_.cancel_wait(producer.held.front().queue, producer.spill_wait);
         for (Publish& publish : producer.held) reject(publish, Outcome::unknown);
         producer.held.clear();
     }
@@ -160,13 +155,8 @@ class Producers {
             if (!queue) reject(next, Outcome::rejected);
             if (next.ticket.has_outcome()) next.body = nullptr; // another copy has been stored during a wait
 
-            bool is_submitted = false;
-            if (next.body && !admit_id(id, next)) return false;
-            if (next.body && &next.ids == &transient_ids_ && !accept_transient(id, producer, *queue)) return false;
-            if (next.body) {
-                if (!admit_write(id, producer)) return false;
-                write(next, [&](const qc_dedup_write& pending) { accept(*queue, next, pending), is_submitted = true; });
-            }
+            if (next.body && !(admit_id(id, next) && admit_write(id, producer))) return false;
+            const bool is_submitted = next.body && write(*queue, next);
             if (!is_submitted && !admit_confirm(id, producer)) return false;
         }
         return true;
@@ -174,7 +164,7 @@ class Producers {
 
     // At max_ids, a new ID waits for an old one to expire. That can take a whole window, so it holds no bytes meanwhile.
     bool admit_id(ProducerId id, Publish& publish) {
-        if (!publish.has_key || publish.ids.stats().room > 0) return true;
+        if (!publish.has_key || deduplication_.stats().room > 0) return true;
         for (auto* admitted : {&publish.disk, &publish.disk_mirror, &publish.budget}) admitted->release();
         waiting_for_ids_.push_back(id);
         return false;
@@ -182,33 +172,10 @@ class Producers {
 
     // The quota comes first, so that a full disk does not tie up the budget.
     bool admit_write(ProducerId id, Producer& producer) {
-        return admit_to_disk(id, producer) &&
-               admit(id, producer, core_.write_budget, budget_for(producer.held.front().body), &Publish::budget);
-    }
-
-    bool admit_to_disk(ProducerId id, Producer& producer) {
         Publish& next = producer.held.front();
         if (!admit(id, producer, core_.disk.gate(producer.role), disk_size_of(next.body), &Publish::disk)) return false;
         if (!next.disk_mirror) next.disk_mirror = core_.disk.mirror(producer.role, next.disk.bytes());
-        return true;
-    }
-
-    // Returns false if the oldest message has to wait. Otherwise it is in its queue, and only its confirm remains. It
-    // counts against the disk quota from now on, so that a spill finds room.
-    bool accept_transient(ProducerId id, Producer& producer, Queue& queue) {
-        if (!admit_to_disk(id, producer)) return false;
-        producer.spill_wait = transients_.admit(queue, [this, id] {
-            if (producers_.count(id) != 0 && !core_.is_stopping) continue_with(id);
-        });
-        if (producer.spill_wait != 0) return false;
-        Publish& next = producer.held.front();
-        write(next, [&](const qc_dedup_write& pending) {
-            next.disk.detach();
-            next.disk_mirror.detach();
-            transients_.push(queue, next.body);
-            transient_ids_.stored(pending);
-        });
-        return true;
+        return admit(id, producer, core_.write_budget, budget_for(next.body), &Publish::budget);
     }
 
     // For a publish that needs no write. Only its confirm may have to wait, so the producer's later messages can still
@@ -277,13 +244,11 @@ class Producers {
         // After `unknown`, the message may be in the store. But the broker has then stopped, and accepts no retry.
         if (outcome == Outcome::stored) deduplication_.stored(pending);
         else deduplication_.reject(pending);
-        send_answers(deduplication_, outcome); // the publisher confirms
+        send_answers(outcome); // the publisher confirms
     }
 
     Core& core_;
     Deduplication& deduplication_;
-    Transients& transients_;
-    Deduplication& transient_ids_;
     std::map<ProducerId, Producer> producers_;
     std::vector<ProducerId> waiting_for_ids_;
     ProducerId last_id_ = 0;

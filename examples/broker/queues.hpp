@@ -3,7 +3,7 @@
 // Invariants:
 // 1. A queue continues above every sequence number that the broker has ever used, both after a restart and when it is
 //    created. So clients never see a number twice, and a late delete cannot hit a recreated queue.
-// 2. A queue's name is stored before its first durable message, and cleared behind its last one.
+// 2. A queue's name is stored before its first message, and cleared behind its last one.
 // 3. A queue's number is reused only after its name has been cleared and its messages are gone.
 #ifndef EXAMPLE_BROKER_QUEUES_HPP
 #define EXAMPLE_BROKER_QUEUES_HPP
@@ -21,12 +21,12 @@ namespace example {
 /// backpressure, so let a connection wait for each confirm before it makes another one.
 class Queues {
   public:
-    Queues(Core& core, Producers& producers, Consumers& consumers, Transients& transients, StallWatch& stalls)
-        : core_(core), producers_(producers), consumers_(consumers), transients_(transients), stalls_(stalls) {}
+    Queues(Core& core, Producers& producers, Consumers& consumers, StallWatch& stalls)
+        : core_(core), producers_(producers), consumers_(consumers), stalls_(stalls) {}
 
     /// Returns the queue with this name, and creates it if necessary. If that is impossible, it logs the reason and
     /// returns 0, which all calls treat like a deleted queue. A queue survives a restart only once it has had a
-    /// durable message.
+    /// message.
     qc_queue_id open(const std::string& name) {
         if (const auto found = by_name_.find(name); found != by_name_.end()) return found->second;
         if (const std::string obstacle = obstacle_to_creating(name); !obstacle.empty()) {
@@ -47,10 +47,10 @@ class Queues {
             consumer.second->window->for_each([&](std::uint64_t sequence) { in_flight.push_back(sequence); });
         }
         std::sort(in_flight.begin(), in_flight.end());
-        std::vector<Sweeper::Range> ranges{{queue->first_sequence, queue->last_sequence}};
+        std::vector<Sweeper::Range> ranges{{queue->first_sequence, queue->last_committed}};
         for (const std::uint64_t kept : in_flight) { // splits the last range around it
             ranges.back().last = kept - 1;
-            ranges.push_back({kept + 1, queue->last_sequence});
+            ranges.push_back({kept + 1, queue->last_committed});
         }
         core_.group.clear(id);
         remove_ranges(queue, ranges, confirm);
@@ -60,7 +60,7 @@ class Queues {
     void expire(qc_queue_id id, std::uint64_t first, std::uint64_t last, const Confirm& confirm) {
         const auto queue = core_.find(id);
         if (!queue || core_.is_stopping) return refuse(confirm);
-        remove_ranges(queue, {{std::max(first, queue->first_sequence), std::min(last, queue->last_sequence)}}, confirm);
+        remove_ranges(queue, {{std::max(first, queue->first_sequence), std::min(last, queue->last_committed)}}, confirm);
     }
 
     /// For an operator: gives up the messages at which the queue has stopped, because its reads leave them out. It then
@@ -72,9 +72,9 @@ class Queues {
         const std::uint64_t missing = core_.group.queue_missing_messages(id);
         core_.group.skip_missing(id);
         log_warning("queue " + for_log(queue->name) + ": skipping " + std::to_string(missing) + " missing messages");
-        sweeper_.recount([this, confirm](Outcome outcome) {
-            if (outcome != Outcome::stored) return core_.answer(confirm, outcome);
-            transients_.recount([this, confirm](Outcome of_spills) { core_.answer(confirm, of_spills); });
+        core_.writer.submit(Recount{}, [this, confirm](const Recount& done, Outcome outcome) {
+            if (outcome == Outcome::stored) core_.disk.correct(done.old_bytes, done.new_bytes);
+            core_.answer(confirm, outcome);
         });
     }
 
@@ -86,7 +86,6 @@ class Queues {
         consumers_.forget(*queue);
         core_.group.remove_queue(queue->id);
         queue->reader.discard_waiting();
-        transients_.after_deletion(*queue);
         producers_.after_deletion(queue->id);
         // The retry of an unfinished deletion goes through the writer too, so that it is not confirmed too early.
         if (queue->is_stored || unfinished_deletions_.count(name) > 0) remove_from_store(*queue, confirm);
@@ -138,19 +137,12 @@ class Queues {
         return *queue;
     }
 
-    // Sweeps both stores at once, since either may be full, and confirms when the second has finished.
-    void remove_ranges(const std::shared_ptr<Queue>& queue, std::vector<Sweeper::Range> ranges, const Confirm& confirm) {
+    void remove_ranges(const std::shared_ptr<Queue>& queue, const std::vector<Sweeper::Range>& ranges, const Confirm& confirm) {
         queue->removals += 1;
-        const auto outcomes = std::make_shared<std::vector<Outcome>>();
-        const auto on_done = [this, queue, confirm, outcomes](Outcome outcome) {
-            outcomes->push_back(outcome);
-            if (outcomes->size() < 2) return;
+        sweeper_.sweep(queue->id, queue->number, ranges, [this, queue, confirm](Outcome outcome) {
             queue->removals -= 1;
-            core_.answer(confirm, outcome == Outcome::stored ? outcomes->front() : outcome);
-        };
-        transients_.remove(*queue, ranges, on_done);
-        for (Sweeper::Range& range : ranges) range.last = std::min(range.last, queue->last_committed);
-        sweeper_.sweep(queue->id, queue->number, ranges, on_done);
+            core_.answer(confirm, outcome);
+        });
     }
 
     // Starts at once, since that can free a full store, and sweeps again behind the queue's unfinished writes.
@@ -179,9 +171,8 @@ class Queues {
     Core& core_;
     Producers& producers_;
     Consumers& consumers_;
-    Transients& transients_;
     StallWatch& stalls_;
-    Sweeper sweeper_{core_, core_.writer};
+    Sweeper sweeper_{core_};
     std::map<std::string, qc_queue_id> by_name_;
     std::multiset<std::string> unfinished_deletions_; // the names that are not yet cleared in the store
     std::vector<QueueNumber> free_numbers_;

@@ -18,7 +18,7 @@ class Sweeper {
         std::uint64_t first, last; ///< It is empty if `first` is greater.
     };
 
-    Sweeper(Core& core, Writer& writer) : core_(core), writer_(writer) {}
+    explicit Sweeper(Core& core) : core_(core) {}
 
     /// Deletes the messages in these ranges from the store, releases their disk quota, and then removes them from the
     /// group's queue `id`, if that exists. Calls `on_done` once, possibly before it returns.
@@ -33,15 +33,6 @@ class Sweeper {
         submit_slices();
     }
 
-    /// Releases the disk quota of the rows that the store has lost. Calls `on_done` once, possibly before it returns.
-    void recount(const Confirm& on_done) {
-        if (core_.is_stopping) return on_done(Outcome::unknown);
-        writer_.submit(Recount{}, [this, on_done](const Recount& done, Outcome outcome) {
-            if (outcome == Outcome::stored) core_.disk.correct(done.old_bytes, done.new_bytes);
-            on_done(outcome);
-        });
-    }
-
     /// Once the broker is stopping, this ends the waiting ranges as `unknown`.
     void submit_slices() {
         while (!waiting_.empty() && (core_.is_stopping || rows_in_writer_ < max_rows)) {
@@ -53,7 +44,7 @@ class Sweeper {
                 continue;
             }
             rows_in_writer_ += slice.max_messages;
-            writer_.submit(slice, [this, job](const EraseSlice& done, Outcome outcome) { finish(job, done, outcome); });
+            core_.writer.submit(slice, [this, job](const EraseSlice& done, Outcome outcome) { finish(job, done, outcome); });
         }
     }
 
@@ -97,7 +88,6 @@ class Sweeper {
     }
 
     Core& core_;
-    Writer& writer_;
     std::deque<std::pair<std::shared_ptr<Job>, EraseSlice>> waiting_;
     std::uint64_t rows_in_writer_ = 0;
 };

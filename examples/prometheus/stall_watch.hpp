@@ -46,17 +46,10 @@ class StallWatch {
         if (left_in_sweep_ > 0 || Clock::now() >= next_sweep_) visit(group, max_visits);
     }
 
-    // Reports the oldest unfinished write that the group cannot see, such as a spill. It replaces the previous report.
-    void report_write(Stall stall) {
-        const std::lock_guard lock(mutex_);
-        reported_write_ = std::move(stall);
-    }
-
     // Returns the result of the last sweep over all queues. Any thread may call it.
     Stalls longest() const {
         const std::lock_guard lock(mutex_);
-        auto [read, write, memory] = published_;
-        return {read, reported_write_.duration > write.duration ? reported_write_ : write, memory};
+        return published_;
     }
 
     // Returns the queue whose consumers have made no progress for the longest time, as of that sweep. Any thread may call it.
@@ -193,7 +186,7 @@ class StallWatch {
     StoppedQueues stopped_;    // in this sweep so far
     mutable std::mutex mutex_; // guards the members below
     Stalls published_{};
-    Stall published_consumer_, reported_write_;
+    Stall published_consumer_;
     StoppedQueues published_stopped_;
 };
 

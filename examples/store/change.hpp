@@ -12,7 +12,7 @@
 namespace example {
 
 enum class Outcome {
-    stored,   ///< For a transient message, this means only that the broker has accepted it.
+    stored,
     rejected, ///< The message can never be stored, or its queue was deleted.
     unknown,  ///< The broker has stopped or the connection has closed. The client should reconnect and resend.
 };
@@ -60,14 +60,12 @@ struct Recount {
     std::uint64_t old_bytes = 0, new_bytes = 0; ///< The store fills these in.
 };
 
-/// Makes a restart continue above this sequence number, for messages that are delivered without being stored.
-struct ReserveSequences {
-    std::uint64_t last;
-};
+/// Only causes a commit, which brings the key log up to date with the wall clock.
+struct EmptyChange {};
 
 struct Change {
     /// Deletes have their own lane in the writer, so that they can free a full store while an insert is being retried.
-    /// Reservations and recounts join them, because they need no room either.
+    /// Recounts and empty changes join them, because they need no room either.
     enum Lane { writes, deletes };
 
     Lane lane() const { return std::holds_alternative<Insert>(what) || std::holds_alternative<NameQueue>(what) ? writes : deletes; }
@@ -80,7 +78,7 @@ struct Change {
         return 0;
     }
 
-    std::variant<NameQueue, Insert, Erase, EraseSlice, Recount, ReserveSequences> what;
+    std::variant<NameQueue, Insert, Erase, EraseSlice, Recount, EmptyChange> what;
     std::function<void(const Change&, Outcome)> on_done;
     std::uint64_t ticket = 0; ///< The store numbers each change at its first attempt, to recognize it in a retry.
 };

@@ -54,9 +54,6 @@ class Checkpoints {
         restart_long_log();
     }
 
-    /// Waits for the current reads, and returns whether the whole log has been copied.
-    bool run_now() { return checkpoint(SQLITE_CHECKPOINT_RESTART).is_complete; }
-
     /// Call it when a transaction has failed. If the log could not grow, the retry can then reuse it from the start.
     void note_failure() { is_retry_ = true; }
 

@@ -54,13 +54,6 @@ class DatabaseFile : LockFile, LogCheck, LogReserve, public Sqlite {
         }
     }
 
-    /// Rewrites the database without its free pages, and truncates the file. It gives up if a read takes seconds.
-    void compact() {
-        if (!checkpoints_.run_now()) return; // on a full disk, VACUUM needs the space of the old log
-        run("VACUUM");
-        checkpoints_.run_now();
-    }
-
   private:
     // SQLite would let all users read a new database. It gives the log and its index the database's permissions.
     static std::string create_if_missing(const std::string& path) {

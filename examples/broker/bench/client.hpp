@@ -15,9 +15,6 @@ class Client {
         std::uint64_t messages, window; ///< At most `window` are unconfirmed.
         std::size_t bytes;
         bool has_ids;
-        /// If it is set, the other messages are transient. Their confirms cannot pace the producer, so `window` then
-        /// applies to unacknowledged messages, provided that the queue has a consumer.
-        std::optional<std::uint64_t> durable_percent{};
     };
     void produce(const Sending& sending) {
         sending_ = sending;
@@ -47,20 +44,15 @@ class Client {
 
   private:
     void send() {
-        const std::uint64_t done = waits_for_consumer() ? acknowledged : confirmed;
-        while (!is_paused_ && sent_ < sending_.messages && sent_ - done < sending_.window) {
+        while (!is_paused_ && sent_ < sending_.messages && sent_ - confirmed < sending_.window) {
             std::string text = payload(++sent_, sending_.bytes);
             std::memcpy(text.data(), &sent_, sizeof sent_);
             Body body = make_body(sending_.has_ids ? "order-" + std::to_string(100'000'000 + sent_) : "", std::move(text));
             const auto start = sent_ % 16 == 0 ? Clock::now() : Clock::time_point();
             const auto confirm = [this, start](Outcome outcome) { on_confirm(start, outcome); };
-            const bool is_durable = sent_ % 100 < sending_.durable_percent.value_or(100);
-            is_paused_ = !broker_.producers().publish(producer_, queue_, std::move(body), confirm,
-                                                      is_durable ? Durability::durable : Durability::transient);
+            is_paused_ = !broker_.producers().publish(producer_, queue_, std::move(body), confirm);
         }
     }
-
-    bool waits_for_consumer() const { return sending_.durable_percent && consumer_ != 0; }
 
     void on_confirm(Clock::time_point start, Outcome outcome) {
         if (outcome == Outcome::unknown) return; // the run has ended
@@ -87,7 +79,6 @@ class Client {
             for (const std::uint64_t sequence : unanswered_) broker_.consumers().acknowledge(consumer_, sequence);
             acknowledged += unanswered_.size();
             unanswered_.clear();
-            if (waits_for_consumer()) send();
         });
     }
 

@@ -3,7 +3,6 @@
 // ROUNDS sets how often each workload runs; the default is 5.
 #include "../../../tests/harness/median.hpp"
 #include "run.hpp"
-#include "transients.hpp"
 
 #include <cstdio>
 
@@ -49,17 +48,6 @@ std::vector<Workload> workloads() {
     return all;
 }
 
-std::vector<TransientWorkload> transient_workloads() {
-    std::vector<TransientWorkload> all;
-    for (const std::uint64_t mebibytes : {10, 100}) {
-        const std::string size = ", " + std::to_string(mebibytes) + " MiB";
-        all.push_back({"transient, keeping up" + size, TransientWorkload::keeping_up, mebibytes << 20});
-        all.push_back({"transient, beside an idle backlog" + size, TransientWorkload::beside_idle_backlog, mebibytes << 20});
-        all.push_back({"transient, backlog of ten limits" + size, TransientWorkload::backlog, mebibytes << 20});
-    }
-    return all;
-}
-
 // Prints the median and the range.
 void print_cell(std::vector<double> values, int decimals) {
     std::sort(values.begin(), values.end());
@@ -89,23 +77,6 @@ void print_row(const Workload& workload, const std::vector<Result>& results, con
     std::puts("");
 }
 
-void compare_with_durable(const TransientWorkload& workload, int rounds) {
-    std::vector<double> durable_micros, ratios, rows, mixed_ratios;
-    for (int round = 0; round < rounds; ++round) {
-        const Cost durable = measure_cost(workload, 100), transient = measure_cost(workload, 0);
-        durable_micros.push_back(durable.cpu_micros);
-        ratios.push_back(transient.cpu_micros / durable.cpu_micros);
-        rows.push_back(transient.rows);
-        mixed_ratios.push_back(measure_cost(workload, 10).cpu_micros / durable.cpu_micros);
-    }
-    std::printf("| %s |", workload.name.c_str());
-    print_cell(durable_micros, 1);
-    print_cell(ratios, 2);
-    print_cell(rows, 4);
-    print_cell(mixed_ratios, 2);
-    std::puts("");
-}
-
 void measure_throughput(const std::vector<Workload>& all, const std::string& filter, int rounds) {
     const auto is_selected = [&](const Workload& workload) { return workload.name.find(filter) != std::string::npos; };
     std::vector<std::vector<Result>> results(all.size());
@@ -128,23 +99,13 @@ int main(int count, char** arguments) {
     const std::string filter = count > 1 ? arguments[1] : "";
     const char* rounds_text = std::getenv("ROUNDS");
     const int rounds = rounds_text != nullptr ? std::stoi(rounds_text) : 5;
-    const std::vector<Workload> durable = workloads();
-    const std::vector<TransientWorkload> transient = transient_workloads();
-    const auto is_selected = [&](const auto& workload) { return workload.name.find(filter) != std::string::npos; };
-    const bool has_durable = std::any_of(durable.begin(), durable.end(), is_selected);
-    const bool has_transient = std::any_of(transient.begin(), transient.end(), is_selected);
-    if (count > 2 || rounds < 1 || !(has_durable || has_transient)) {
+    const std::vector<Workload> all = workloads();
+    const auto is_selected = [&](const Workload& workload) { return workload.name.find(filter) != std::string::npos; };
+    if (count > 2 || rounds < 1 || std::none_of(all.begin(), all.end(), is_selected)) {
         std::fputs("usage: [ROUNDS=N] bench-broker [part of a workload's name]\n", stderr);
-        for (const Workload& workload : durable) std::fprintf(stderr, "  %s\n", workload.name.c_str());
-        for (const TransientWorkload& workload : transient) std::fprintf(stderr, "  %s\n", workload.name.c_str());
+        for (const Workload& workload : all) std::fprintf(stderr, "  %s\n", workload.name.c_str());
         return 2;
     }
     std::printf("Medians (ranges) of %d rounds, with SQLite %s.\n", rounds, sqlite3_libversion());
-    if (has_durable) measure_throughput(durable, filter, rounds);
-    if (!has_transient) return 0;
-    std::puts("\n| Workload | CPU µs per durable message | Transient, relative to that | Rows per transient message |"
-              " With 10 % durable, relative |\n|---|---:|---:|---:|---:|");
-    for (const TransientWorkload& workload : transient) {
-        if (is_selected(workload)) compare_with_durable(workload, rounds);
-    }
+    measure_throughput(all, filter, rounds);
 }

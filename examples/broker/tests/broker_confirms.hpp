@@ -60,7 +60,7 @@ TEST_CASE("the_messages_that_a_disconnect_drops_do_not_overtake_a_pending_write"
     Rig rig;
     hang_the_disk(rig);
     Pipeline pipeline(rig);
-    CHECK(pipeline.publish(order(1, rig.write_budget)));
+    CHECK(pipeline.publish(order(1, rig.options.write_budget)));
     CHECK(!pipeline.publish(order(2)));
     pipeline.close();
     disk::flushes_hang = false;
@@ -72,7 +72,7 @@ TEST_CASE("a_duplicate_of_a_pending_write_does_not_split_the_commit") {
     hang_the_disk(rig);
     const std::int64_t before = disk::commits;
     Pipeline pipeline(rig);
-    for (const int number : {1, 1, 2, 2, 1, 3}) CHECK(pipeline.publish(order(number, rig.write_budget / 4)));
+    for (const int number : {1, 1, 2, 2, 1, 3}) CHECK(pipeline.publish(order(number, rig.options.write_budget / 4)));
     disk::flushes_hang = false;
     pipeline.expect(std::vector(6, Outcome::stored));
     CHECK_EQUAL(disk::commits - before, 2); // including the one that hung
@@ -108,7 +108,7 @@ TEST_CASE("confirms_that_wait_during_an_outage_apply_backpressure") {
         Pipeline pipeline(rig);
         pipeline.publish(order(2));
         std::size_t sent = 2;
-        for (; pipeline.publish(repeated); ++sent) CHECK_AT_MOST(sent, rig.write_budget / sizeof(Change));
+        for (; pipeline.publish(repeated); ++sent) CHECK_AT_MOST(sent, rig.options.write_budget / sizeof(Change));
         disk::flushes_hang = false;
         wait_until([&] { return pipeline.answered == sent; });
         rig.run([] {});

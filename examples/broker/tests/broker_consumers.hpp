@@ -65,7 +65,7 @@ TEST_CASE("a_consumer_that_keeps_up_causes_no_reads") {
 // One commit has far more messages and bytes than a default page, and the memory is already 70 % full.
 TEST_CASE("large_commits_cause_no_reads_under_memory_pressure_with_a_larger_page") {
     Rig rig;
-    rig.write_budget = 4 << 20;
+    rig.options.write_budget = 4 << 20;
     rig.options.page_bytes = 8 << 20;
     rig.options.page_messages = 32'768;
     rig.memory.set_limit(640 << 20);
@@ -131,7 +131,7 @@ TEST_CASE("a_write_that_completes_during_shutdown_loses_no_message") {
 
 TEST_CASE("frozen_workers_do_not_starve_another_on_their_queue") {
     Rig rig;
-    rig.max_unsent_bytes = 10 * size_of(order(1)) - 1; // their prefetch alone would fill the limit
+    rig.options.max_unsent_bytes = 10 * size_of(order(1)) - 1; // their prefetch alone would fill the limit
     store_backlog(rig, "q", 300);
     rig.restart();
     for (int i = 0; i < 2; ++i) Client(rig, "q", 100);

@@ -16,7 +16,7 @@ TEST_CASE("a_duplicate_is_not_confirmed_before_its_original") {
 }
 
 // The worker passes on the body that it has received, and acknowledges it once that is confirmed.
-inline void move_messages(Rig& rig, const std::string& from, const std::string& to, Durability durability, int count) {
+inline void move_messages(Rig& rig, const std::string& from, const std::string& to, int count) {
     const int expected = rig.stored + count;
     ProducerId producer = 0;
     rig.run([&] {
@@ -26,7 +26,7 @@ inline void move_messages(Rig& rig, const std::string& from, const std::string& 
                 rig.broker->consumers().acknowledge(consumer, sequence);
                 rig.count_outcome()(outcome);
             };
-            rig.broker->producers().publish(producer, rig.id(to), message.body, confirm, durability);
+            rig.broker->producers().publish(producer, rig.id(to), message.body, confirm);
         });
     });
     rig.wait_for_stored(expected);
@@ -34,20 +34,18 @@ inline void move_messages(Rig& rig, const std::string& from, const std::string& 
 }
 
 TEST_CASE("a_job_that_returns_to_its_queue_is_not_dropped_as_a_duplicate") {
-    for (const Durability durability : {Durability::durable, Durability::transient}) {
-        Rig rig;
-        rig.publish("work", order(1));
-        rig.wait_for_stored(1);
-        for (int round = 0; round < 2; ++round) {
-            move_messages(rig, "work", "retry", durability, 1);
-            move_messages(rig, "retry", "work", durability, 1);
-            CHECK_EQUAL(rig.broker->dedup_stats().duplicates + rig.broker->transient_dedup_stats().duplicates, 0);
-        }
-        rig.publish("work", order(1)); // the producer's own retry is still recognized
-        CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 1);
-        rig.subscribe("work");
-        rig.expect_deliveries("work", 1, 1);
+    Rig rig;
+    rig.publish("work", order(1));
+    rig.wait_for_stored(1);
+    for (int round = 0; round < 2; ++round) {
+        move_messages(rig, "work", "retry", 1);
+        move_messages(rig, "retry", "work", 1);
+        CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 0);
     }
+    rig.publish("work", order(1)); // the producer's own retry is still recognized
+    CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 1);
+    rig.subscribe("work");
+    rig.expect_deliveries("work", 1, 1);
 }
 
 TEST_CASE("jobs_with_the_same_id_both_reach_a_shared_dead_letter_queue") {
@@ -55,7 +53,7 @@ TEST_CASE("jobs_with_the_same_id_both_reach_a_shared_dead_letter_queue") {
     for (const char* queue : {"a", "b"}) rig.publish(queue, make_body("1", queue));
     rig.wait_for_stored(2);
     rig.restart();
-    for (const char* queue : {"a", "b"}) move_messages(rig, queue, "dead", Durability::durable, 1);
+    for (const char* queue : {"a", "b"}) move_messages(rig, queue, "dead", 1);
     rig.stop();
     CHECK_EQUAL(rig.count_rows(), 2);
 }
@@ -82,19 +80,16 @@ TEST_CASE("a_delivery_does_not_turn_off_deduplication_for_the_producer_or_for_a_
 
 TEST_CASE("each_filtered_retry_counts_as_one_duplicate") {
     Rig rig;
-    rig.run([&] { // the second copy of each durable message arrives while the first is being written
+    rig.run([&] { // the second copy of each message arrives while the first is being written
         const ProducerId producer = rig.broker->producers().add([] {});
-        for (const Durability durability : {Durability::durable, Durability::transient}) {
-            for (const int number : {1, 1, 2, 2, 3}) {
-                rig.broker->producers().publish(producer, rig.id("q"), order(number), rig.count_outcome(), durability);
-            }
+        for (const int number : {1, 1, 2, 2, 3}) {
+            rig.broker->producers().publish(producer, rig.id("q"), order(number), rig.count_outcome());
         }
     });
-    rig.wait_for_stored(10);
+    rig.wait_for_stored(5);
     CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 2);
     for (int retry = 0; retry < 500; ++retry) rig.publish("q", order(3));
     CHECK_EQUAL(rig.broker->dedup_stats().duplicates, 502);
-    CHECK_EQUAL(rig.broker->transient_dedup_stats().duplicates, 2);
 }
 
 TEST_CASE("copies_that_both_waited_for_the_budget_are_stored_once") {

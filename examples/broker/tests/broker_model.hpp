@@ -1,5 +1,5 @@
 // Compares the reference broker with a simple model, under seeded calls and store faults. SEEDS sets the number of runs,
-// and FIRST_SEED where they start. Three runs in four also publish transient messages.
+// and FIRST_SEED where they start.
 #ifndef QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BROKER_MODEL_HPP
 
@@ -10,49 +10,37 @@
 // Only the broker's loop uses the model, apart from play().
 class ModelRun {
   public:
-    explicit ModelRun(unsigned seed) : random_(seed), transient_percent_(seed % 4 * 33) {}
+    explicit ModelRun(unsigned seed) : random_(seed) {}
 
-    /// Returns how many transient messages were written.
-    std::uint64_t play() {
-        std::uint64_t spilled = 0;
+    void play() {
         rig_.memory.set_limit(5000 << pick(6));
         if (pick(2) == 0) rig_.fill_half_of_memory();
-        rig_.max_unsent_bytes = pick(3) * 2000;
-        rig_.max_pending_deletes = 1 + pick(30);
-        rig_.options.reserved_sequences = 1 << pick(12);
+        rig_.options.max_unsent_bytes = pick(3) * 2000;
+        rig_.options.max_pending_deletes = 1 + pick(30);
         rig_.fail_inserts("true", "io_error(31)");
         for (int life = 0; life < 2; ++life) {
             restart();
-            disk::fail_every_nth_spill = 1 + pick(4);
             disk::lose_every_nth_reply = 4 + pick(9);
             rig_.run([this] { may_call_back_ = true; });
-            for (int step = 0; step < 300; ++step) {
-                rig_.run([this] { make_call(pick(100)); });
-                if (transient_percent_ > 0 && step % 100 == 50) evict();
-            }
+            for (int step = 0; step < 300; ++step) rig_.run([this] { make_call(pick(100)); });
             rig_.run([this] { may_call_back_ = false; });
-            disk::lose_every_nth_reply = disk::fail_every_nth_spill = 0;
+            disk::lose_every_nth_reply = 0;
             wait_on_loop([this] { return unanswered_ == 0 && rig_.broker->consumers().pending_deletes() == 0; });
             rig_.run([this] {
                 while (!consumers_.empty()) unsubscribe(consumers_.begin()->first);
                 producer_ = 0;
             });
             rig_.check_saved_total();
-            const auto is_durable = [](const auto& message) { return !message.second.is_transient; };
-            CHECK_EQUAL(rig_.count_rows(), std::count_if(messages_.begin(), messages_.end(), is_durable));
-            if (transient_percent_ == 0) check_quota_counts_only_rows();
-            spilled += rig_.broker->spilled_messages();
+            CHECK_EQUAL(rig_.count_rows(), messages_.size());
+            check_quota_counts_only_rows();
         }
         drain();
-        return spilled;
     }
 
   private:
     struct Stored {
         std::string queue;
-        bool is_transient;
         bool is_confirmed = false;
-        bool may_be_removed = false; // a removal has come before its confirm, but perhaps after it was accepted
         ConsumerId holder = 0;
     };
     struct Subscription {
@@ -65,28 +53,12 @@ class ModelRun {
 
     void restart() {
         rig_.restart();
-        erase_messages([](const Stored& message) { return message.is_transient; });
         check_quota_counts_only_rows();
         first_since_restart_ = last_number_ + 1;
         last_sequence_before_restart_ = highest_sequence_;
     }
 
     void check_quota_counts_only_rows() const { CHECK_EQUAL(rig_.broker->disk_quota().bytes(), rig_.number("SELECT bytes FROM totals")); }
-
-    // The pause lets the writes of evicted and released messages begin, which the next calls then meet at any stage.
-    void evict() {
-        rig_.memory.increase(rig_.memory.limit());
-        std::ignore = rig_.memory.try_admit(1);
-        std::this_thread::sleep_for(30ms);
-        rig_.memory.decrease(rig_.memory.limit());
-        std::this_thread::sleep_for(80ms);
-    }
-
-    void erase_messages(const std::function<bool(const Stored&)>& is_gone) {
-        for (auto next = messages_.begin(); next != messages_.end();) {
-            next = is_gone(next->second) ? messages_.erase(next) : std::next(next);
-        }
-    }
 
     void make_call(std::size_t choice) {
         const std::string queue = std::to_string(pick(3));
@@ -121,17 +93,14 @@ class ModelRun {
         if (producer_ == 0) producer_ = rig_.broker->producers().add([] {});
         const qc_queue_id id = rig_.id(queue);
         const int number = ++last_number_;
-        const bool is_transient = pick(100) < transient_percent_;
-        messages_[number] = {queue, is_transient};
+        messages_[number] = {queue};
         for (std::size_t copies = pick(4) == 0 ? 2 : 1; copies > 0; --copies) {
             const Confirm confirm = counted([=, this, index = sent_++](Outcome outcome) {
                 CHECK_EQUAL(index, confirmed_++);
-                // A transient message has its outcome at once, so its queue can be deleted while only the confirm waits.
-                if (!is_transient || outcome == Outcome::rejected) CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));
+                CHECK_EQUAL(outcome == Outcome::rejected, deleted_.count(id));
                 if (messages_.count(number) != 0) messages_[number].is_confirmed = true;
             });
-            const Durability durability = is_transient ? Durability::transient : Durability::durable;
-            rig_.broker->producers().publish(producer_, id, order(number), confirm, durability);
+            rig_.broker->producers().publish(producer_, id, order(number), confirm);
         }
     }
 
@@ -145,13 +114,13 @@ class ModelRun {
         Subscription& consumer = consumers_.at(id);
         const int number = std::stoi(message.body->id);
         const auto next = std::find_if(messages_.begin(), messages_.end(), [&](const auto& entry) {
-            const bool may_be_gone = (expiring_.count(entry.first) != 0 || entry.second.may_be_removed) && entry.first != number;
+            const bool may_be_gone = expiring_.count(entry.first) != 0 && entry.first != number;
             return entry.second.queue == consumer.queue && entry.second.holder == 0 && !may_be_gone;
         });
         CHECK(next != messages_.end());
         CHECK_EQUAL(number, next->first);
         CHECK(message.body->text == order(number)->text);
-        CHECK(next->second.is_confirmed || next->second.is_transient);
+        CHECK(next->second.is_confirmed);
         CHECK(number < first_since_restart_ || message.sequence > last_sequence_before_restart_);
         highest_sequence_ = std::max(highest_sequence_, message.sequence);
         next->second.holder = id;
@@ -191,26 +160,24 @@ class ModelRun {
         }
     }
 
-    // Returns the messages that a purge or an expiry certainly covers, and marks those that it might.
-    std::vector<int> begin_removal(const std::string& queue) {
+    // Returns the messages that a purge or an expiry covers.
+    std::vector<int> confirmed_in(const std::string& queue) const {
         std::vector<int> numbers;
-        for (auto& [number, message] : messages_) {
-            if (message.queue != queue) continue;
-            if (message.is_confirmed) numbers.push_back(number);
-            else message.may_be_removed = message.is_transient;
+        for (const auto& [number, message] : messages_) {
+            if (message.queue == queue && message.is_confirmed) numbers.push_back(number);
         }
         return numbers;
     }
 
     void purge(const std::string& queue) {
         rig_.broker->queues().purge(rig_.id(queue), counted([](Outcome) {}));
-        for (const int number : begin_removal(queue)) {
+        for (const int number : confirmed_in(queue)) {
             if (messages_[number].holder == 0) messages_.erase(number);
         }
     }
 
     void expire_all(const std::string& queue) {
-        const std::vector<int> numbers = begin_removal(queue);
+        const std::vector<int> numbers = confirmed_in(queue);
         expiring_.insert(numbers.begin(), numbers.end());
         rig_.broker->queues().expire(rig_.id(queue), 0, UINT64_MAX, counted([this, numbers](Outcome) {
                                          for (const int number : numbers) messages_.erase(number);
@@ -220,7 +187,7 @@ class ModelRun {
     void remove(const std::string& queue) {
         deleted_.insert(rig_.id(queue));
         rig_.broker->queues().remove(queue, counted([](Outcome) {}));
-        erase_messages([&](const Stored& message) { return message.queue == queue; });
+        std::erase_if(messages_, [&](const auto& entry) { return entry.second.queue == queue; });
         for (auto consumer = consumers_.begin(); consumer != consumers_.end();) {
             if (consumer->second.queue == queue) complete_writes(consumer->first);
             consumer = consumer->second.queue == queue ? consumers_.erase(consumer) : std::next(consumer);
@@ -237,7 +204,6 @@ class ModelRun {
             }
             return rig_.broker->disk_quota().bytes() <= 0;
         });
-        erase_messages([](const Stored& message) { return message.may_be_removed; });
         CHECK_EQUAL(messages_.size(), 0);
         rig_.expect_empty_store();
     }
@@ -251,7 +217,6 @@ class ModelRun {
     }
 
     std::mt19937 random_;
-    const std::size_t transient_percent_;
     std::map<int, Stored> messages_; // published, and not yet gone
     std::uint64_t highest_sequence_ = 0, last_sequence_before_restart_ = 0;
     std::set<int> expiring_;
@@ -265,12 +230,10 @@ class ModelRun {
 
 TEST_CASE("random_calls_and_faults_agree_with_a_model") {
     const int seeds = setting("SEEDS", 8), first = setting("FIRST_SEED", 0);
-    std::uint64_t spilled = 0;
     for (int seed = first; seed < first + seeds; ++seed) {
         restart_timeout();
-        spilled += ModelRun(seed).play();
+        ModelRun(seed).play();
     }
-    CHECK(spilled > 0 || seeds < 8);
 }
 
 #endif

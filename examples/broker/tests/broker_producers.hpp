@@ -7,7 +7,7 @@
 TEST_CASE("shutdown_answers_producers_that_wait_for_the_budget") {
     Rig rig;
     rig.fill_write_budget();
-    for (int i = 1; i <= 200; ++i) CHECK(rig.start_publish("q", order(i, rig.write_budget)).valid());
+    for (int i = 1; i <= 200; ++i) CHECK(rig.start_publish("q", order(i, rig.options.write_budget)).valid());
     rig.stop();
     CHECK_EQUAL(rig.unknown, 201);
 }
@@ -37,7 +37,7 @@ TEST_CASE("shutdown_under_load_answers_every_publish") {
 
 TEST_CASE("a_quiet_producer_waits_for_few_flushes_beside_a_flood") {
     Rig rig;
-    rig.write_budget = 1 << 20;
+    rig.options.write_budget = 1 << 20;
     rig.restart();
     hang_the_disk(rig);
     rig.flood("noisy", 1, 1'000'000, 100);

@@ -110,7 +110,7 @@ TEST_CASE("expiring_many_messages_does_not_block_consumers") {
     constexpr int rows = 30'000;
     Rig rig;
     rig.memory.set_limit(1 << 20); // so that a page fills the window
-    rig.max_pending_deletes = 1;   // each window waits for the deletes of the one before
+    rig.options.max_pending_deletes = 1;   // each window waits for the deletes of the one before
     store_backlog(rig, "stale", rows);
     store_backlog(rig, "q", 20);
     rig.restart();
@@ -247,12 +247,12 @@ TEST_CASE("a_hung_read_does_not_block_removal") {
 TEST_CASE("a_removed_queue_answers_its_waiting_producers") {
     Rig rig;
     rig.fill_write_budget();
-    CHECK(rig.start_publish("q", order(1, rig.write_budget)).valid());
+    CHECK(rig.start_publish("q", order(1, rig.options.write_budget)).valid());
     rig.remove_queue("q");
     rig.repair_inserts();
     wait_until([&] { return rig.rejected == 1; });
     CHECK_EQUAL(rig.broker->write_budget().bytes(), 0);
-    CHECK_EQUAL(rig.broker->disk_quota().bytes(), disk_size_of(order(1, rig.write_budget))); // of the other queue
+    CHECK_EQUAL(rig.broker->disk_quota().bytes(), disk_size_of(order(1, rig.options.write_budget))); // of the other queue
 }
 
 TEST_CASE("a_write_may_complete_after_its_queue_is_removed") {

@@ -5,8 +5,21 @@
 #include "../broker.hpp"
 #include "fixture.hpp"
 
+using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;
+
+// What Rig::connect() returns. Each call waits until the broker has handled it.
+struct Connection {
+    std::function<void(std::uint64_t sequence)> on_sent, ack;
+    std::function<void()> close;
+};
+
 struct Rig : Fixture {
-    Rig() { restart(); }
+    Rig() {
+        options.write_budget = 16 * size_of(order(1));
+        options.read_timeout = 1h;
+        options.on_failure = [this](const std::string& /*reason*/) { failures += 1; };
+        restart();
+    }
     ~Rig() {
         disk::flushes_hang = false;
         stop();
@@ -21,11 +34,6 @@ struct Rig : Fixture {
     void restart() {
         stop();
         store.emplace(file.path(), limits);
-        options.write_budget = write_budget;
-        options.max_pending_deletes = max_pending_deletes;
-        options.max_unsent_bytes = max_unsent_bytes;
-        options.read_timeout = read_timeout;
-        options.on_failure = count_failure();
         owner_ = std::make_unique<Broker>(*store, memory, on_send_timeout, options);
         broker = owner_.get();
     }
@@ -124,21 +132,16 @@ struct Rig : Fixture {
 
     void fill_write_budget() {
         fail_inserts();
-        publish("other", order(1, write_budget));
+        publish("other", order(1, options.write_budget));
     }
     // Waits until the store is empty, and checks that nothing still counts against the quota.
     void expect_empty_store() const {
         wait_until([&] { return count_rows() == 0 && broker->disk_quota().bytes() == 0; });
         CHECK_EQUAL(broker->disk_quota().stats().excess_releases, 0);
         check_saved_total();
-        CHECK_EQUAL(count_spilled_rows(), 0);
-    }
-    std::uint64_t count_spilled_rows() const {
-        return broker->spilled_messages() == 0 ? 0 : number("SELECT count(*) FROM messages", spill_suffix);
     }
 
-    static constexpr const char* spill_suffix = ".spill/transient-messages.db";
-    Options options;
+    Options options; // a restart applies these
     OnSendTimeout on_send_timeout = [](ConnectionId) {};
     Broker* broker = nullptr; // stays valid for callbacks while the broker is being destroyed
     ConsumerId last_consumer = 0;

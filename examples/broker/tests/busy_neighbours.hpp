@@ -1,4 +1,4 @@
-// What a busy queue costs the others in the store of the example brokers. `Rig` is a Fixture that runs one of them.
+// What a busy queue costs the others in the store of the reference broker.
 #ifndef QUEUECORE_TESTS_EXAMPLES_BUSY_NEIGHBOURS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_BUSY_NEIGHBOURS_HPP
 
@@ -28,7 +28,7 @@ TEST_CASE("deletes_gain_on_inserts_that_fill_every_commit") {
 TEST_CASE("draining_queues_leave_pending_deletes_for_a_quiet_one") {
     Rig rig;
     rig.memory.set_limit(64 << 20);
-    rig.max_pending_deletes = 400;
+    rig.options.max_pending_deletes = 400;
     store_backlog(rig, "quiet", 20);
     for (const char* queue : {"a", "b"}) store_backlog(rig, queue, 500);
     rig.restart();
@@ -52,7 +52,7 @@ TEST_CASE("draining_queues_leave_pending_deletes_for_a_quiet_one") {
 
 TEST_CASE("a_consumer_that_moves_between_queues_cannot_exceed_the_pending_deletes") {
     Rig rig;
-    rig.max_pending_deletes = 10;
+    rig.options.max_pending_deletes = 10;
     for (const char* queue : {"a", "b"}) store_backlog(rig, queue, 10);
     rig.restart();
     rig.fail_deletes();
@@ -72,7 +72,7 @@ TEST_CASE("the_row_that_ends_a_page_is_not_loaded_twice") {
     rig.memory.set_limit(64 << 20);
     constexpr int messages = 10, bytes = 600'000;
     store_backlog(rig, "q", messages, bytes);
-    rig.max_unsent_bytes = UINT64_MAX;
+    rig.options.max_unsent_bytes = UINT64_MAX;
     rig.restart();
     disk::read_bytes = 0;
     std::atomic<int> received{0};

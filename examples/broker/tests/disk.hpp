@@ -18,7 +18,6 @@ using Count = std::atomic<std::int64_t>;
 
 // Tests set these.
 inline Count flush_micros, free_bytes, lose_every_nth_reply;
-inline Count fail_every_nth_spill; // counts the transactions that insert into a spill store
 inline std::atomic<bool> flushes_hang, reads_hang;
 inline std::atomic<int> max_row_bytes; // if set, lowers the store's own limit after its next commit
 
@@ -28,8 +27,6 @@ inline Count read_bytes; // of the blobs that queries have returned
 
 // The test's own queries are neither counted nor delayed.
 inline thread_local bool is_observer = false;
-
-inline thread_local enum class Spill { none, succeeds, fails } spill; // in this thread's transaction
 
 inline sqlite3_vfs* real_vfs = nullptr;
 inline sqlite3_io_methods real_methods;
@@ -44,7 +41,6 @@ inline bool may_grow(sqlite3_file* file, sqlite3_int64 size) {
 }
 
 inline int on_write(sqlite3_file* file, const void* bytes, int size, sqlite3_int64 offset) {
-    if (spill == Spill::fails) return spill = Spill::none, SQLITE_IOERR_WRITE;
     return may_grow(file, offset + size) ? real_methods.xWrite(file, bytes, size, offset) : SQLITE_FULL;
 }
 
@@ -98,7 +94,6 @@ inline int on_row(sqlite3_stmt* row) {
 
 inline int on_statement(unsigned event, void* /*context*/, void* statement, void* sql) {
     if (event == SQLITE_TRACE_ROW) return on_row(static_cast<sqlite3_stmt*>(statement));
-    if (std::strcmp(static_cast<const char*>(sql), "BEGIN IMMEDIATE") == 0) spill = Spill::none;
     if (std::strstr(static_cast<const char*>(sql), "SELECT key, id, ") == nullptr) return 0;
     page_reads += 1;
     while (reads_hang) usleep(1000);
@@ -113,13 +108,8 @@ inline void io_error(sqlite3_context* context, int /*count*/, sqlite3_value** ar
     sqlite3_result_error_code(context, SQLITE_IOERR);
 }
 
-inline void on_change(void* connection, int change, const char* /*database*/, const char* table, sqlite3_int64 /*row*/) {
-    static Count spills{0};
+inline void on_change(void* /*context*/, int change, const char* /*database*/, const char* /*table*/, sqlite3_int64 /*row*/) {
     if (change == SQLITE_DELETE) deleted_rows += 1;
-    const std::int64_t nth = fail_every_nth_spill;
-    if (nth == 0 || spill != Spill::none || change != SQLITE_INSERT || std::strcmp(table, "messages") != 0) return;
-    if (std::strstr(sqlite3_db_filename(static_cast<sqlite3*>(connection), "main"), ".spill/") == nullptr) return;
-    spill = ++spills % nth == 0 ? Spill::fails : Spill::succeeds;
 }
 
 inline int on_connection(sqlite3* connection, char** /*error*/, const sqlite3_api_routines* /*api*/) {
@@ -130,7 +120,7 @@ inline int on_connection(sqlite3* connection, char** /*error*/, const sqlite3_ap
     // SQLite sets its own hook after this function has run, so replace that one later.
     const auto before_commit = [](void* own) { return sqlite3_wal_hook(static_cast<sqlite3*>(own), after_commit, nullptr), 0; };
     sqlite3_commit_hook(connection, before_commit, connection);
-    sqlite3_update_hook(connection, on_change, connection);
+    sqlite3_update_hook(connection, on_change, nullptr);
     return SQLITE_OK;
 }
 
@@ -147,7 +137,6 @@ inline void reset() {
     for (Count* count : {&flush_micros, &lose_every_nth_reply, &flushes, &hung_flushes, &commits, &page_reads, &deleted_rows, &steps}) {
         *count = 0;
     }
-    fail_every_nth_spill = 0;
     free_bytes = INT64_MAX;
     flushes_hang = reads_hang = false;
     max_row_bytes = 0;

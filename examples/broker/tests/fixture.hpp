@@ -61,9 +61,9 @@ class Fixture {
             database.run("COMMIT");
         });
     }
-    std::uint64_t number(const std::string& query, const std::string& path_suffix = "") const {
+    std::uint64_t number(const std::string& query) const {
         std::uint64_t result = 0;
-        observe([&](Sqlite& database) { result = database.number(query.c_str()); }, path_suffix);
+        observe([&](Sqlite& database) { result = database.number(query.c_str()); });
         return result;
     }
     std::uint64_t count_rows(const std::string& table = "messages") const { return number("SELECT count(*) FROM " + table); }
@@ -79,8 +79,8 @@ class Fixture {
         crashed.observe([this](Sqlite& database) { database.run(("VACUUM INTO '" + file.path() + "'").c_str()); });
     }
 
-    // Deletes messages without the broker's knowledge, in the database whose path has this suffix.
-    void lose_rows(int first, int last, const std::string& path_suffix = "") {
+    // Deletes messages without the broker's knowledge.
+    void lose_rows(int first, int last) {
         may_lose_rows = true;
         const std::string orders = std::to_string(first) + " AND " + std::to_string(last);
         const std::string statement = "DELETE FROM messages WHERE CAST(CAST(id AS TEXT) AS INTEGER) BETWEEN " + orders;
@@ -88,7 +88,7 @@ class Fixture {
             database.run(statement.c_str());
             CHECK_EQUAL(sqlite3_changes(database.handle()), last - first + 1);
         };
-        observe(erase, path_suffix);
+        observe(erase);
     }
 
     void fail_inserts(const std::string& condition = "true", const std::string& call = "io_error(1)") const {
@@ -112,10 +112,6 @@ class Fixture {
 
     Confirm count_outcome() {
         return [this](Outcome outcome) { ++(outcome == Outcome::stored ? stored : outcome == Outcome::rejected ? rejected : unknown); };
-    }
-    std::function<void(const std::string&)> count_failure() {
-        if (!handles_failures) return {};
-        return [this](const std::string& /*reason*/) { failures += 1; };
     }
     void wait_for_stored(int count) const {
         wait_until([&] { return stored + rejected + unknown >= count; });
@@ -149,22 +145,17 @@ class Fixture {
     }
 
     TemporaryFile file;
-    StoreLimits limits; // a restart applies these and the settings below
+    StoreLimits limits; // a restart applies these
     std::optional<MessageStore> store;
     queuecore::Usage memory{100'000};
-    std::size_t write_budget = 16 * size_of(order(1));
-    std::size_t max_pending_deletes = 20'000;
-    std::chrono::milliseconds read_timeout = 1h;
-    std::uint64_t max_unsent_bytes = 256 << 10;
-    bool handles_failures = true;
     bool may_lose_rows = false;
     std::atomic<int> stored{0}, rejected{0}, unknown{0}, failures{0};
 
   private:
-    void observe(const std::function<void(Sqlite&)>& work, const std::string& path_suffix = "") const {
+    void observe(const std::function<void(Sqlite&)>& work) const {
         disk::is_observer = true;
         {
-            Sqlite database(file.path() + path_suffix);
+            Sqlite database(file.path());
             work(database);
         }
         disk::is_observer = false;
@@ -174,14 +165,6 @@ class Fixture {
     static inline std::string log_;
     std::map<std::string, std::vector<int>> deliveries_;
     std::uint64_t ballast_bytes_ = 0;
-};
-
-using OnDelivery = std::function<void(std::uint64_t sequence, const Body& body)>;
-
-// What a rig's connect() returns. Each call waits until the broker has handled it.
-struct Connection {
-    std::function<void(std::uint64_t sequence)> on_sent, ack;
-    std::function<void()> close;
 };
 
 #endif

@@ -1,4 +1,4 @@
-// Released bodies and the read limit in the example brokers. `Rig` is a Fixture that runs one of them.
+// Released bodies and the read limit in the reference broker.
 #ifndef QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
 #define QUEUECORE_TESTS_EXAMPLES_MEMORY_PRESSURE_HPP
 

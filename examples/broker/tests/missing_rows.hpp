@@ -1,4 +1,4 @@
-// Rows that the store of the example brokers loses or leaves out. `Rig` is a Fixture that runs one of them.
+// Rows that the reference broker's store loses or leaves out, and removals that must not look like those.
 #ifndef QUEUECORE_TESTS_EXAMPLES_MISSING_ROWS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_MISSING_ROWS_HPP
 
@@ -24,12 +24,6 @@ inline Outcome skip_and_wait(const Rig& rig, const std::string& queue) {
     const auto outcome = std::make_shared<std::promise<Outcome>>();
     rig.skip_missing(queue, [outcome](Outcome result) { outcome->set_value(result); });
     return outcome->get_future().get();
-}
-
-inline void expect_nothing_stored(Rig& rig) {
-    wait_until([&] { return rig.count_rows() == 0; });
-    rig.stop(); // waits for the deletes of lost rows
-    CHECK_EQUAL(rig.number("SELECT bytes FROM totals"), 0);
 }
 
 TEST_CASE("missing_rows_are_logged_with_their_queue_and_stop_no_other") {
@@ -71,7 +65,7 @@ TEST_CASE("missing_rows_no_longer_stop_their_queue_or_count_as_stored_after_a_sk
     CHECK(skip_and_wait(rig, "q") == Outcome::stored);
     CHECK(Rig::has_logged("warning: queue \"q\": skipping 5 missing messages"));
     rig.expect_deliveries("q", 206, 300);
-    expect_nothing_stored(rig);
+    rig.expect_empty_store();
 }
 
 TEST_CASE("missing_rows_of_messages_in_flight_are_not_subtracted_twice") {
@@ -82,7 +76,7 @@ TEST_CASE("missing_rows_of_messages_in_flight_are_not_subtracted_twice") {
     rig.lose_rows(1, 2);
     CHECK(skip_and_wait(rig, "q") == Outcome::stored);
     client.ack(1, 3);
-    expect_nothing_stored(rig);
+    rig.expect_empty_store();
 }
 
 // The first consumer keeps the lost rows in the middle of the recovered range.
@@ -98,7 +92,63 @@ TEST_CASE("missing_rows_do_not_stop_their_queue_again_after_a_restart") {
     const std::vector<int> delivered = rig.take_deliveries("q", 295);
     CHECK_EQUAL(delivered.back(), 300);
     CHECK(skip_and_wait(rig, "q") == Outcome::stored); // nothing is missing, but the saved total is still too high
-    expect_nothing_stored(rig);
+    rig.expect_empty_store();
+}
+
+TEST_CASE("missing_rows_release_their_quota_once_although_commits_are_retried") {
+    Rig rig;
+    stop_at_lost_rows(rig);
+    wait_until([&] { return rig.count_rows() == 95; });
+    for (const int nth : {1, 2}) { // the first commit of the recount succeeds, but reports an error
+        disk::lose_every_nth_reply = nth;
+        if (nth == 1) rig.skip_missing("q", rig.count_outcome());
+        rig.wait_for_log("disk I/O error");
+    }
+    rig.wait_for_stored(301);
+    rig.expect_deliveries("q", 206, 300);
+    rig.expect_empty_store();
+}
+
+TEST_CASE("missing_rows_do_not_keep_producers_waiting_for_the_quota_after_a_skip") {
+    Rig rig;
+    rig.options.disk_quota = 3 * disk_size_of(order(1));
+    restart_with_backlog(rig, 3);
+    rig.restart();
+    rig.lose_rows(1, 3);
+    const std::future<void> waiting = rig.start_publish("q", order(4));
+    CHECK(waiting.valid());
+    CHECK(skip_and_wait(rig, "q") == Outcome::stored);
+    waiting.wait();
+    CHECK_EQUAL(rig.broker->disk_quota().bytes(), disk_size_of(order(4)));
+}
+
+// A skip recounts the whole store, so it also releases the quota of rows that another queue is still waiting for.
+TEST_CASE("missing_rows_that_return_after_a_recount_are_not_released_twice") {
+    Rig rig;
+    publish_backlog(rig);
+    rig.sql({"CREATE TABLE backup AS SELECT * FROM messages WHERE CAST(CAST(id AS TEXT) AS INTEGER) BETWEEN 201 AND 205"});
+    rig.lose_rows(201, 205);
+    rig.subscribe("q");
+    wait_for_stop(5);
+    rig.expect_deliveries("q", 1, 200);
+    CHECK(skip_and_wait(rig, "other") == Outcome::stored);
+    rig.sql({"INSERT INTO messages SELECT * FROM backup"});
+    rig.expect_deliveries("q", 201, 300);
+    rig.expect_empty_store();
+}
+
+// The consumer's reads overtake the slices, so its pages keep lacking rows whose removal is about to be reported.
+TEST_CASE("expiry_ahead_of_a_consumer_is_not_taken_for_missing_rows") {
+    Rig rig;
+    rig.flood("q", 1, 3000);
+    rig.wait_for_stored(3000);
+    disk::lose_every_nth_reply = 3;
+    rig.run([&] { rig.broker->queues().expire(rig.id("q"), 100, 2900, rig.count_outcome()); });
+    rig.subscribe("q");
+    while (rig.take_deliveries("q", 1).back() != 3000) {}
+    rig.wait_for_stored(3001);
+    rig.expect_empty_store();
+    CHECK(!Rig::has_logged("have left out"));
 }
 
 #endif

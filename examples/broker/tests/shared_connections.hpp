@@ -1,4 +1,4 @@
-// Subscriptions that share a connection in the example brokers. `Rig` is a Fixture that runs one of them.
+// Subscriptions that share a connection in the reference broker.
 #ifndef QUEUECORE_TESTS_EXAMPLES_SHARED_CONNECTIONS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_SHARED_CONNECTIONS_HPP
 
@@ -65,9 +65,9 @@ class SharedSocket {
 
 // Restarts the broker with cached messages in the queues "0", "1" and so on. A socket is full with `unsent` of them.
 inline void restart_with_cached_queues(Rig& rig, int queues, int messages, int unsent = 4) {
-    rig.write_budget = 1 << 20;
+    rig.options.write_budget = 1 << 20;
     rig.memory.set_limit(64 << 20);
-    rig.max_unsent_bytes = (unsent - 1) * size_of(order(1000));
+    rig.options.max_unsent_bytes = (unsent - 1) * size_of(order(1000));
     rig.restart();
     for (int i = 0; i < queues; ++i) publish_orders(rig, std::to_string(i), 1, messages);
     rig.wait_for_stored(queues * messages);
@@ -127,8 +127,8 @@ TEST_CASE("seeded_connections_deliver_everything_within_their_limit") {
         std::mt19937 random(seed);
         Rig rig;
         const std::size_t room = random() % 6;
-        rig.max_unsent_bytes = room * size_of(order(1));
-        rig.max_pending_deletes = 1 + random() % 40;
+        rig.options.max_unsent_bytes = room * size_of(order(1));
+        rig.options.max_pending_deletes = 1 + random() % 40;
         rig.memory.set_limit(10'000 << (random() % 8));
         for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), messages);
         rig.restart();

@@ -1,13 +1,8 @@
-// The failures that both example brokers must survive. `Rig` is a Fixture that runs one of them.
+// The failures of its store that the reference broker must survive.
 #ifndef QUEUECORE_TESTS_EXAMPLES_STORE_FAULTS_HPP
 #define QUEUECORE_TESTS_EXAMPLES_STORE_FAULTS_HPP
 
-// broker_test.cpp and threads_test.cpp both include these tests, and each runs them against its own broker.
-#ifdef WITH_THREADS_RIG
-#include "../../threads/tests/threads_rig.hpp"
-#else
 #include "broker_rig.hpp"
-#endif
 
 #include <sys/wait.h>
 
@@ -194,7 +189,7 @@ TEST_CASE("a_permanent_error_ends_the_process_if_nobody_handles_it") {
     if (child == 0) {
         setenv("TMPDIR", std::filesystem::path(file.path()).parent_path().c_str(), 1);
         Rig rig;
-        rig.handles_failures = false;
+        rig.options.on_failure = nullptr;
         rig.restart();
         rig.fail_inserts("true", "a_function_of_a_later_sqlite()");
         rig.publish("q", order(1));
@@ -275,7 +270,7 @@ TEST_CASE("many_backlogs_survive_a_restart_and_an_outage") {
 
 TEST_CASE("a_hung_read_does_not_stall_its_queue") {
     Rig rig;
-    rig.read_timeout = 200ms;
+    rig.options.read_timeout = 200ms;
     restart_with_backlog(rig, 5);
     rig.hang_reads();
     rig.subscribe("q");
@@ -332,7 +327,7 @@ TEST_CASE("a_new_consumer_gets_the_unacknowledged_messages") {
 
 inline void fill_window_with_pending_deletes(Rig& rig) {
     rig.memory.set_limit(1 << 20); // so that a page fills the window
-    rig.max_pending_deletes = 1;
+    rig.options.max_pending_deletes = 1;
     restart_with_backlog(rig, 30);
     rig.fail_deletes();
     rig.subscribe("q");

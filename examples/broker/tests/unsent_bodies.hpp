@@ -1,4 +1,4 @@
-// Frozen sockets and hung consumers in the example brokers. `Rig` is a Fixture that runs one of them.
+// Frozen sockets and hung consumers in the reference broker.
 #ifndef QUEUECORE_TESTS_EXAMPLES_UNSENT_BODIES_HPP
 #define QUEUECORE_TESTS_EXAMPLES_UNSENT_BODIES_HPP
 
@@ -8,7 +8,7 @@
 inline void restart_with_unsent_limit(Rig& rig, int messages, int unsent) {
     store_backlog(rig, "q", messages);
     rig.memory.set_limit(64 << 20);
-    rig.max_unsent_bytes = unsent * size_of(order(1));
+    rig.options.max_unsent_bytes = unsent * size_of(order(1));
     rig.restart();
 }
 
@@ -73,7 +73,7 @@ TEST_CASE("a_kept_body_is_released_when_the_pressure_comes_later") {
 inline void restart_with_pages_of_100(Rig& rig, int queues, int backlog) {
     for (int i = 0; i < queues; ++i) store_backlog(rig, std::to_string(i), backlog);
     rig.memory.set_limit(6400 * size_of(order(100)));
-    rig.write_budget = 1 << 20;
+    rig.options.write_budget = 1 << 20;
     rig.restart();
 }
 
@@ -82,7 +82,7 @@ TEST_CASE("frozen_sockets_do_not_keep_the_caches_of_their_queues_from_eviction")
     constexpr int queues = 100, batch = 3000;
     Rig rig;
     store_backlog(rig, "q", batch);
-    rig.max_unsent_bytes = size_of(order(1));
+    rig.options.max_unsent_bytes = size_of(order(1));
     restart_with_pages_of_100(rig, queues, 100);
     for (int i = 0; i < queues; ++i) Client(rig, std::to_string(i), 500).receive(1);
     wait_until([&] { return rig.memory.percent() <= 85; });

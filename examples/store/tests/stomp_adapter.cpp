@@ -52,8 +52,7 @@ class Session : public std::enable_shared_from_this<Session> {
             send("CONNECTED\nversion:1.2\n");
         } else if (frame.command == "SEND") {
             const Body body = make_body(headers["deduplication-id"], std::move(frame.body));
-            const Durability durability = headers["persistent"] == "false" ? Durability::transient : Durability::durable;
-            broker_.producers().publish(producer_, broker_.queues().open(headers["destination"]), body, confirm, durability);
+            broker_.producers().publish(producer_, broker_.queues().open(headers["destination"]), body, confirm);
         } else if (frame.command == "SUBSCRIBE") {
             subscribe(headers["destination"], std::stoul(headers["prefetch-count"]));
             confirm(Outcome::stored);
