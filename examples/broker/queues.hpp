@@ -25,8 +25,7 @@ class Queues {
         : core_(core), producers_(producers), consumers_(consumers), stalls_(stalls) {}
 
     /// Returns the queue with this name, and creates it if necessary. If that is impossible, it logs the reason and
-    /// returns 0, which all calls treat like a deleted queue. A queue survives a restart only once it has had a
-    /// message.
+    /// returns 0, which all calls treat like a deleted queue. A queue survives a restart only once it has had a message.
     qc_queue_id open(const std::string& name) {
         if (const auto found = by_name_.find(name); found != by_name_.end()) return found->second;
         if (const std::string obstacle = obstacle_to_creating(name); !obstacle.empty()) {

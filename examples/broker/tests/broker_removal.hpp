@@ -109,8 +109,8 @@ TEST_CASE("deleting_a_large_queue_does_not_block_producers") {
 TEST_CASE("expiring_many_messages_does_not_block_consumers") {
     constexpr int rows = 30'000;
     Rig rig;
-    rig.memory.set_limit(1 << 20); // so that a page fills the window
-    rig.options.max_pending_deletes = 1;   // each window waits for the deletes of the one before
+    rig.memory.set_limit(1 << 20);       // so that a page fills the window
+    rig.options.max_pending_deletes = 1; // each window waits for the deletes of the one before
     store_backlog(rig, "stale", rows);
     store_backlog(rig, "q", 20);
     rig.restart();
