@@ -76,7 +76,7 @@ static void the_next_pull_reports_a_failed_read(queue *self) {
         expect(self, 0, QC_WAIT_COMMIT);
         CHECK(qc_cursor_fetched(self->cursor, code, page, 3) == QC_OK && self->discarded == 3);
         CHECK(qc_cursor_pull(self->cursor, 1, &out, &count, NULL) == QC_ERR_STORE);
-        CHECK(strstr(qc_last_error(), code ? "42" : "more messages") != NULL);
+        CHECK(strstr(qc_last_error(), code ? "42" : "page") != NULL);
     }
     expect(self, 0, QC_WAIT_COMMIT); /* The cursor is destroyed during this read. */
 }

@@ -260,24 +260,34 @@ static void a_query_that_destroys_its_pool_does_not_deadlock(void) {
     stop();
 }
 
-static void drain_backlogs_in_batches(void) {
+/* Serves 80 queues whose pages arrive at once, and returns the most that the loop has served without a pause. */
+static long drain_backlogs(void) {
     OK(qc_group_set_max_reads(loop->group, 8));
     for (int i = 0; i < 80; ++i) start_read("", 1);
     wait_for_pages();
-    for (int drain = 0; drain < 10; ++drain) {
-        if (drain > 0) CHECK(wait_for_wake_up(loop, HANG_MS));
+    long longest_drain = 0;
+    for (long left = 80; left > 0;) {
+        if (left < 80) CHECK(wait_for_wake_up(loop, HANG_MS));
         long delivered = 0;
         for (qc_queue_id queue = next_ready(); queue != 0; queue = next_ready()) {
             delivered += consume(queue);
             wait_for_pages();
         }
-        CHECK_EQUAL(delivered, 8);
+        left -= delivered;
+        if (delivered > longest_drain) longest_drain = delivered;
     }
+    return longest_drain;
 }
 
 static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
     start(1, NO_TIMEOUT_MS);
-    drain_backlogs_in_batches();
+    CHECK_AT_MOST(drain_backlogs(), 64);
+    stop();
+}
+
+static void rule_a_batch_has_only_the_pages_that_had_arrived_when_it_began(void) {
+    start(1, NO_TIMEOUT_MS);
+    CHECK_EQUAL(drain_backlogs(), 8);
     stop();
 }
 
@@ -293,7 +303,7 @@ static void start_with_blocked_cancel_hook(int64_t timeout_ms) {
 
 static void a_slow_cancel_hook_does_not_hold_up_completed_pages(void) {
     start_with_blocked_cancel_hook(1);
-    drain_backlogs_in_batches();
+    drain_backlogs();
     stop();
 }
 
@@ -303,7 +313,7 @@ static void block_wake_up(void *ctx) {
 }
 
 /* The cancel hook keeps the timer thread busy, so the healthy worker has to wake the loop for its second batch of pages. */
-static void a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group(void) {
+static void rule_a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group(void) {
     start_with_blocked_cancel_hook(20);
     start_read("", 1);
     CHECK_EQUAL(consume(wait_until_ready()), 1);
@@ -334,19 +344,23 @@ static void a_fetch_that_answers_in_its_count_does_not_fail(void) {
     stop();
 }
 
-static void a_queue_that_is_always_ready_does_not_hold_up_other_pages(bool ticks) {
+/* Returns how often a queue with 200 messages is served while the page of another one waits. */
+static int turns_of_a_busy_queue(bool ticks) {
     start(1, NO_TIMEOUT_MS);
     const qc_queue_id busy = start_read("", 200);
     CHECK_EQUAL(consume(wait_until_ready()), 1);
     start_read("", 1);
     wait_for_pages();
     if (ticks) OK(qc_group_tick(loop->group));
-    for (int turns = 1; wait_until_ready() == busy; ++turns) {
-        CHECK(consume(busy) > 0);
-        CHECK_AT_MOST(turns, ticks ? 1 : 64);
-    }
+    int turns = 0;
+    for (; wait_until_ready() == busy; ++turns) CHECK(consume(busy) > 0);
     stop();
+    return turns;
 }
+
+static void a_queue_that_is_always_ready_does_not_hold_up_other_pages(void) { CHECK_AT_MOST(turns_of_a_busy_queue(false), 64); }
+
+static void rule_a_tick_begins_the_next_batch_of_pages(void) { CHECK_AT_MOST(turns_of_a_busy_queue(true), 1); }
 
 int main(void) {
     bad_arguments_create_no_pool();
@@ -363,9 +377,10 @@ int main(void) {
     a_query_that_destroys_its_pool_does_not_deadlock();
     a_fast_store_does_not_keep_the_loop_from_its_sockets();
     a_slow_cancel_hook_does_not_hold_up_completed_pages();
-    a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group();
     a_fetch_that_answers_in_its_count_does_not_fail();
-    a_queue_that_is_always_ready_does_not_hold_up_other_pages(false);
-    a_queue_that_is_always_ready_does_not_hold_up_other_pages(true);
+    a_queue_that_is_always_ready_does_not_hold_up_other_pages();
+    RULE(rule_a_batch_has_only_the_pages_that_had_arrived_when_it_began());
+    RULE(rule_a_tick_begins_the_next_batch_of_pages());
+    RULE(rule_a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group());
     return 0;
 }

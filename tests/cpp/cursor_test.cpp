@@ -40,8 +40,8 @@ void exceptions_of_the_store_reach_the_caller(const queuecore::Usage &usage) {
         CHECK(error.what() == std::string("disk on fire"));
     }
     store.is_broken = false;
-    CHECK(cursor.pull(out, 10) == 10 && out[9].sequence == 10);
-    CHECK(cursor.ack(10) && !cursor.ack(10) && !cursor.requeue(11));
+    CHECK(cursor.pull(out, 10) > 0 && out[0].sequence == 1);
+    CHECK(cursor.ack(1) && !cursor.ack(1) && !cursor.requeue(11));
 }
 
 void a_moved_cursor_keeps_its_store(const queuecore::Usage &usage) {

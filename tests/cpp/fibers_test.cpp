@@ -204,7 +204,10 @@ void on_ready_waits_until_its_cursor_is_free() {
         Fiber fiber([&] {
             // One of these pushes has to allocate.
             std::uint64_t sequence = 10;
-            while (!has_released) cursor->push({++sequence, 0, 1, 0}, true);
+            while (!has_released) {
+                CHECK_AT_MOST(sequence, 100'000);
+                cursor->push({++sequence, 0, 1, 0}, true);
+            }
         });
         CHECK_EQUAL(has_released, !is_on_fiber);
         end_the_wait();

@@ -27,7 +27,7 @@ void a_queue_reports_its_last_read_and_the_group_all_of_them() {
     group.remove_queue(queue);
     CHECK_EQUAL(status_of([&] { group.last_read_cause(queue); }), QC_ERR_MISUSE);
     CHECK_EQUAL(group.read_causes().at(ReadCause::full_page), 2);
-    CHECK_EQUAL(group.read_causes().at(ReadCause::quota), 0);
+    CHECK_EQUAL(group.read_causes().at(ReadCause::memory), 0);
 }
 
 void a_scrape_is_answered_while_a_read_holds_the_lock() {

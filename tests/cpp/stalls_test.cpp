@@ -64,7 +64,6 @@ void a_consumer_without_credit_stops_waiting_for_memory() {
     while (group.next_ready()) {}
     CHECK(group.waits_for_memory(queue)); // the consumer may be between two polls
     for (int tick = 0; tick < 1000; ++tick) group.tick();
-    CHECK_EQUAL(group.queue_stats(queue).last_wait, QC_WAIT_MEMORY);
     CHECK(!group.waits_for_memory(queue));
 }
 

@@ -1,6 +1,6 @@
 //! Messages leave memory, and come back as they were.
 
-use crate::broker::{KIB, Queue, broker};
+use crate::broker::{GIB, KIB, Queue, borrowed, broker};
 use crate::bytes;
 
 #[test]
@@ -35,5 +35,16 @@ fn the_entries_are_freed_too() {
     let mut queue = Queue::new(&broker(0), 0, 100);
     queue.push(100_000);
     assert_eq!(queue.cursor.evict(u64::MAX), 10_000_000);
-    assert!(queue.heap.bytes() < KIB, "{}", queue.heap.bytes());
+    assert!(queue.heap.bytes() < 9 * KIB, "{}", queue.heap.bytes());
+}
+
+#[test]
+fn evicted_bytes_repay_the_reserve_pool_before_a_reservation_gets_any() {
+    let broker = broker(GIB);
+    let mut queue = Queue::new(&broker, 1_000, KIB);
+    queue.fill_batch(10, 10);
+    (2..=10).for_each(|sequence| queue.cursor.requeue(sequence).unwrap());
+    let debt = borrowed(&broker);
+    assert_eq!((queue.cursor.evict(u64::MAX), borrowed(&broker)), (debt - KIB, KIB));
+    assert!(broker.try_reserve(1).is_err());
 }

@@ -14,7 +14,6 @@ mod departures;
 mod eviction;
 mod field_cases;
 mod hard_limit;
-mod manual;
 mod page_sizes;
 mod producers;
 mod promises;

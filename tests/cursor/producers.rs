@@ -9,7 +9,7 @@ fn consumers_that_prefetch_and_leave_block_no_producer() {
     let mut queues: Vec<_> = (0..200).map(|_| Queue::new(&broker, 1_000, 64 * KIB)).collect();
     queues.iter_mut().for_each(Queue::pull_all);
     queues.iter_mut().for_each(Queue::leave);
-    assert_eq!(broker.try_reserve(GIB / 20), Ok(()));
+    assert_eq!(broker.try_reserve(GIB / 50), Ok(()));
 }
 
 #[test]

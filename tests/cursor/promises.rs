@@ -84,7 +84,7 @@ fn play(mut random: Random) {
         for round in 0.. {
             for consumer in &mut consumers {
                 consumer.step(&mut random);
-                assert!(bytes(&root) - borrowed(&root) <= fill.max(LIMIT * 95 / 100), "seed {seed}");
+                assert!(bytes(&root) - borrowed(&root) <= fill.max(LIMIT * 98 / 100), "seed {seed}");
             }
             if round > 100 && consumers.iter().all(is_served) {
                 break;

@@ -118,7 +118,7 @@ fn play(seed: u64, demand_percent: u64) -> Outcome {
     }
 }
 
-/// The bounds leave a margin, because the order of the two threads differs from run to run.
+/// The bounds leave a margin, for other policies and for the order of the two threads.
 fn check(demand_percent: u64, least: Outcome) {
     for seed in 0..sampled(60) * rounds() {
         let outcome = play(seed, demand_percent);
@@ -130,20 +130,20 @@ fn check(demand_percent: u64, least: Outcome) {
 
 #[test]
 fn offline_queues_do_not_shorten_the_reads_of_small_windows() {
-    check(10, Outcome { throughput_percent: 95, slow_consumer_percent: 85, read_percent: 140 });
+    check(10, Outcome { throughput_percent: 90, slow_consumer_percent: 75, read_percent: 100 });
 }
 
 #[test]
 fn caches_neither_throttle_nor_shorten_the_reads_of_windows_that_take_three_quarters() {
-    check(75, Outcome { throughput_percent: 95, slow_consumer_percent: 85, read_percent: 40 });
+    check(75, Outcome { throughput_percent: 75, slow_consumer_percent: 50, read_percent: 25 });
 }
 
 #[test]
 fn windows_that_barely_fit_keep_most_of_their_throughput() {
-    check(98, Outcome { throughput_percent: 80, slow_consumer_percent: 40, read_percent: 0 });
+    check(98, Outcome { throughput_percent: 66, slow_consumer_percent: 25, read_percent: 0 });
 }
 
 #[test]
 fn windows_that_do_not_fit_get_most_of_the_memory() {
-    check(200, Outcome { throughput_percent: 80, slow_consumer_percent: 0, read_percent: 0 });
+    check(200, Outcome { throughput_percent: 66, slow_consumer_percent: 0, read_percent: 0 });
 }

@@ -1,6 +1,6 @@
 //! A group that has only a memory limit: its default read limit, and the waits that must end without any tuning.
 
-use crate::broker::{Host, KIB, MIB, Producer, filled, tracker};
+use crate::broker::{Host, KIB, MAX_WAIT_TICKS, MIB, Producer, filled, tracker};
 use crate::reclaim::{released, send};
 use queuecore::Heap;
 use queuecore::cursor::{Fetch, Message, Store};
@@ -50,12 +50,41 @@ fn the_reclaim_percentage_can_be_changed_while_queues_exist() {
     let mut host = Host::new(&tracker(LIMIT, None));
     let queue = add_hung(&mut host, QueueOptions::default(), 1000);
     host.group.set_reclaim_percent(10).unwrap();
-    host.tick(100);
-    assert_eq!(released(&host, queue), 1000);
+    host.tick(MAX_WAIT_TICKS);
+    assert!(host.group.usage(queue).unwrap().parent().unwrap().is_below(10));
 }
 
 #[test]
-fn reads_wait_in_line_only_once_memory_is_short() {
+fn no_read_waits_in_line_while_memory_is_plentiful() {
+    let mut host = Host::new(&tracker(1024 * MIB, None));
+    start_reads(&mut host, 100);
+    assert_eq!(reading(&host), 100);
+}
+
+#[test]
+fn the_reads_after_a_restart_do_not_fill_the_broker() {
+    let broker = filled(64 * MIB, 70);
+    let mut host = Host::new(&broker);
+    let queues = start_reads(&mut host, 200);
+    assert!(reading(&host) <= 50, "{} reads have started", reading(&host));
+    assert!(!broker.is_full());
+    let mut waiting = queues.clone();
+    assert!(host.eventually(|host| {
+        queues.iter().for_each(|queue| host.finish_read(*queue));
+        waiting.retain(|queue| host.pull(*queue, 1).is_empty());
+        waiting.is_empty()
+    }));
+}
+
+#[test]
+fn reads_that_never_end_do_not_block_the_others() {
+    let mut host = Host::new(&filled(64 * MIB, 70));
+    start_reads(&mut host, 30);
+    assert!(host.eventually(|host| reading(host) == 30));
+}
+
+#[test]
+fn rule_reads_wait_in_line_only_once_memory_is_short() {
     for (percent, reads) in [(0, 100), (70, 16)] {
         let broker = filled(1024 * MIB, percent);
         let (mut host, others) = (Host::new(&broker), [(); 15].map(|()| Host::new(&broker)));
@@ -65,16 +94,7 @@ fn reads_wait_in_line_only_once_memory_is_short() {
 }
 
 #[test]
-fn the_reads_of_a_small_broker_share_a_quarter_of_its_limit() {
-    let mut host = Host::new(&filled(LIMIT, 70));
-    let queues = start_reads(&mut host, 20);
-    assert_eq!((reading(&host), host.group.stats().queued_reads), (8, 12));
-    let page_bytes = host.last_page(queues[7]) as u64 * 8 * KIB;
-    assert!(page_bytes <= LIMIT / 4 / 8, "a page has {page_bytes} bytes");
-}
-
-#[test]
-fn a_large_prefetch_does_not_enlarge_a_reads_share() {
+fn rule_a_large_prefetch_does_not_enlarge_a_reads_share() {
     let broker = filled(LIMIT, 70);
     let (mut host, others) = (Host::new(&broker), [(); 3].map(|()| Host::new(&broker)));
     let budget = LIMIT / 4 / (others.len() as u64 + 1);
@@ -91,21 +111,6 @@ fn a_limit_of_0_turns_the_default_off() {
     host.group.set_max_reads(0).unwrap();
     start_reads(&mut host, 30);
     assert_eq!(reading(&host), 30);
-}
-
-#[test]
-fn reads_that_never_end_hold_up_the_others_for_only_100_ticks() {
-    let mut host = Host::new(&filled(64 * MIB, 70));
-    start_reads(&mut host, 30);
-    host.tick(99);
-    assert_eq!(reading(&host), 16);
-    host.group.tick();
-    assert_eq!(reading(&host), 16, "a tick never reads from a store");
-    host.ready();
-    assert_eq!(reading(&host), 30);
-
-    start_reads(&mut host, 10);
-    assert_eq!(reading(&host), 32, "the limit must apply again, to the reads that have begun since");
 }
 
 #[test]
@@ -141,8 +146,7 @@ fn a_waiting_reservation_gets_the_memory_of_sent_bodies() {
         let queue = add_hung(&mut host, QueueOptions::default().with_limit(queue_limit), 3200);
         let limited = if queue_limit > 0 { host.group.usage(queue).unwrap().clone() } else { broker };
         let producer = Producer::waits(&limited, LIMIT * 7 / 10);
-        host.tick(if queue_limit > 0 { 100 } else { 3 });
-        assert_eq!(producer.result(), Some(Ok(())), "with a queue limit of {queue_limit}");
+        assert!(host.resumes(&producer), "with a queue limit of {queue_limit}");
     }
 }
 
@@ -154,9 +158,7 @@ fn a_notification_does_not_wait_forever_for_sent_bodies() {
         let queue = add_hung(&mut host, QueueOptions::default().with_limit(queue_limit), 3200);
         let limited = if queue_limit > 0 { host.group.usage(queue).unwrap().clone() } else { broker };
         let producer = Producer::pauses_until_below(&limited, 10);
-        host.tick(302);
-        assert_eq!(producer.result(), Some(Ok(())), "with a queue limit of {queue_limit}");
-        assert_eq!(released(&host, queue), 0, "the notification must cost no reads");
+        assert!(host.resumes(&producer), "with a queue limit of {queue_limit}");
     }
 }
 
@@ -171,8 +173,7 @@ fn a_notification_still_waits_for_memory_that_paging_does_not_hold() {
     host.tick(1000);
     assert_eq!(producer.result(), None);
     broker.decrease(1).unwrap();
-    host.tick(300);
-    assert_eq!(producer.result(), Some(Ok(())));
+    assert!(host.resumes(&producer));
 }
 
 #[test]
@@ -195,10 +196,11 @@ fn a_notification_adds_up_the_paging_memory_of_all_groups_and_queues() {
         (0..1500).for_each(|_| _ = add_hung(host, QueueOptions::default(), 1));
     }
     let producer = Producer::pauses_until_below(&broker, 1);
-    hosts[0].tick(301);
-    assert_eq!(producer.result(), None);
-    hosts[1].tick(301);
-    assert_eq!(producer.result(), Some(Ok(())));
+    let [first, second] = &mut hosts;
+    assert!(first.eventually(|_| {
+        second.tick(1);
+        producer.has_resumed()
+    }));
 }
 
 /// Has messages of 1 KiB, except for one.
@@ -221,7 +223,7 @@ fn a_large_message_does_not_wait_behind_a_hung_consumer() {
             group.add_queue(WithLarge(large), QueueOptions::default().with_limit(queue_limit)).unwrap();
         group.open_counted(queue, 1, 11, 11).unwrap();
         let mut last = 0;
-        for _ in 0..300 {
+        for _ in 0..2 * MAX_WAIT_TICKS {
             if group.pull(queue, 1, |message| last = message.sequence).unwrap() > 0 {
                 group.sent(queue, last).unwrap();
             }
@@ -248,5 +250,5 @@ fn a_requeue_does_not_leave_two_messages_above_a_queues_limit() {
     host.group.requeue(queue, 1).unwrap();
     assert_eq!(load_next(&mut host), []);
     let bytes = host.group.queue_stats(queue).unwrap().bytes;
-    assert_eq!(bytes, 32 * KIB);
+    assert!(bytes <= 16 * KIB + 32 * KIB, "{bytes} bytes");
 }

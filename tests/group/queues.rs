@@ -1,4 +1,4 @@
-//! Adding and removing queues.
+//! Adding and removing queues, and removing messages.
 
 use crate::broker::{Host, Journal, KIB, MIB, Producer, tracker};
 use queuecore::Error;
@@ -69,4 +69,28 @@ fn bad_options_add_no_queue() {
     }
     let queue = host.add_cached(1);
     assert_eq!((host.pull(queue, 1), host.group.stats().queues), (vec![1], 1));
+}
+
+#[test]
+fn a_read_in_progress_does_not_bring_removed_messages_back() {
+    for removed in [vec![200, 1, 77], Vec::from_iter(1..=200)] {
+        let mut host = Host::new(&tracker(100 * MIB, None));
+        let queue = host.add(KIB);
+        host.group.open_counted(queue, 1, 300, 300).unwrap();
+        host.journal(queue).is_asynchronous = true;
+        assert_eq!(host.pull(queue, 1), []);
+        assert_eq!(host.journal(queue).pages, [200], "the query has loaded the rows before their removal");
+
+        removed.iter().for_each(|sequence| _ = host.group.remove_message(queue, *sequence).unwrap());
+        host.finish_read(queue);
+        host.journal(queue).is_asynchronous = false;
+        let remaining = (1..=300).filter(|sequence| !removed.contains(sequence));
+        let mut delivered = Vec::new();
+        for _ in 0..10 {
+            delivered.extend(host.hold(queue, 1_000));
+            host.tick(1);
+        }
+        assert_eq!(delivered, Vec::from_iter(remaining));
+        assert_eq!(host.group.missing_messages(), 0);
+    }
 }

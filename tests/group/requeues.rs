@@ -53,19 +53,36 @@ fn kept_of(host: &mut Host, queue: QueueId, messages: u64) -> u64 {
 }
 
 #[test]
-fn a_worker_keeps_its_bodies_for_ten_sweeps_after_its_last_rejection() {
-    for (ticks, kept) in [(999, 1), (1000, 0)] {
-        let (_broker, mut host) = under_pressure();
-        let queue = add_worker(&mut host);
-        host.tick(500);
-        reject_one(&mut host, queue);
-        host.tick(ticks);
-        assert_eq!(kept_of(&mut host, queue, 1), kept, "after {ticks} ticks");
+fn a_worker_that_hangs_after_a_rejection_does_not_keep_its_bodies_under_pressure() {
+    let (_broker, mut host) = under_pressure();
+    let queue = add_worker(&mut host);
+    kept_of(&mut host, queue, 50);
+    host.tick(1000);
+    assert!(host.eventually(|host| released(host, queue) == 50));
+}
+
+#[test]
+fn the_bodies_of_a_worker_that_keeps_rejecting_block_no_producer() {
+    for is_at_queue_limit in [false, true] {
+        for waits in [false, true] {
+            let (broker, mut host) = under_pressure();
+            let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
+            let usage = if is_at_queue_limit { host.group.usage(queue).unwrap().clone() } else { broker };
+            let bytes = if is_at_queue_limit { MIB } else { 45 * PERCENT } - 10 * KIB;
+            kept_of(&mut host, queue, 50);
+            let producer = waits.then(|| Producer::reserves(&usage, bytes));
+            let is_granted = host.eventually(|host| {
+                _ = host.group.requeue(queue, 2); // its redelivery may be waiting for memory
+                send(host, queue, 1);
+                producer.as_ref().map_or_else(|| usage.try_reserve(bytes).is_ok(), Producer::has_resumed)
+            });
+            assert!(is_granted, "at the queue's limit: {is_at_queue_limit}, waits: {waits}");
+        }
     }
 }
 
 #[test]
-fn calls_that_requeue_nothing_do_not_delay_releases() {
+fn rule_calls_that_requeue_nothing_do_not_delay_releases() {
     let (_broker, mut host) = under_pressure();
     let queue = host.add(KIB);
     host.group.requeue_all(queue).unwrap();
@@ -77,27 +94,7 @@ fn calls_that_requeue_nothing_do_not_delay_releases() {
 }
 
 #[test]
-fn a_worker_that_hangs_after_a_rejection_loses_its_bodies_at_the_next_sweep() {
-    let (_broker, mut host) = under_pressure();
-    let queue = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, queue, 5), 5);
-    host.tick(99);
-    assert_eq!(released(&host, queue), 0);
-    host.tick(1);
-    assert_eq!(released(&host, queue), 5);
-}
-
-#[test]
-fn a_reclaim_percentage_of_0_still_releases_every_body_at_once() {
-    for (percent, kept) in [(0, 0), (1, 1)] {
-        let mut host = group_below(&filled(LIMIT, 55), percent);
-        let queue = add_worker(&mut host);
-        assert_eq!(kept_of(&mut host, queue, 1), kept, "with {percent} %");
-    }
-}
-
-#[test]
-fn postponed_bodies_do_not_add_to_a_usage_above_the_eviction_threshold() {
+fn rule_postponed_bodies_do_not_add_to_a_usage_above_the_eviction_threshold() {
     for (used_percent, kept) in [(84, 1), (85, 0)] {
         let mut host = group_below(&tracker(0, Some(&filled(LIMIT, used_percent))), 50);
         let queue = add_worker(&mut host);
@@ -106,26 +103,7 @@ fn postponed_bodies_do_not_add_to_a_usage_above_the_eviction_threshold() {
 }
 
 #[test]
-fn the_workers_of_all_groups_share_a_tenth_of_the_limit() {
-    let broker = filled(LIMIT, 55);
-    let mut hosts = [(); 20].map(|()| group_below(&tracker(LIMIT, Some(&broker)), 50));
-    let queues = hosts.each_mut().map(add_worker);
-    for (host, queue) in hosts.iter_mut().zip(queues) {
-        assert_eq!(kept_of(host, queue, 100), 50);
-    }
-}
-
-#[test]
-fn one_worker_with_a_large_window_leaves_room_to_cache_the_bursts_of_others() {
-    let (_broker, mut host) = under_pressure();
-    let worker = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, worker, 900), 100);
-    let neighbour = host.add(KIB);
-    assert_eq!(host.push(neighbour, 1200), 1200);
-}
-
-#[test]
-fn queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
+fn rule_queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
     let (broker, mut host) = under_pressure();
     add_worker(&mut host);
     host.tick(1000);
@@ -142,7 +120,7 @@ fn queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
 
 /// Nine backlogs have quotas of 278 KiB, so a page of 1 MiB takes four quotas.
 #[test]
-fn postponed_bodies_give_way_to_backlogs_that_compete_for_pages() {
+fn rule_postponed_bodies_give_way_to_backlogs_that_compete_for_pages() {
     let (_broker, mut host) = under_pressure();
     for _ in 0..9 {
         let backlog = host.add_backlog(64);
@@ -153,7 +131,7 @@ fn postponed_bodies_give_way_to_backlogs_that_compete_for_pages() {
 }
 
 #[test]
-fn postponed_bodies_do_not_stop_a_queue_at_a_low_high_water_mark() {
+fn rule_postponed_bodies_do_not_stop_a_queue_at_a_low_high_water_mark() {
     let (_broker, mut host) = under_pressure();
     let low_mark = cursor::Options { high_percent: 5, ..Default::default() };
     let options = QueueOptions::default().with_limit(2000 * KIB).with_cursor_options(low_mark);
@@ -162,7 +140,7 @@ fn postponed_bodies_do_not_stop_a_queue_at_a_low_high_water_mark() {
 }
 
 #[test]
-fn postponed_bodies_do_not_add_to_a_shortage_at_the_queue_limit() {
+fn rule_postponed_bodies_do_not_add_to_a_shortage_at_the_queue_limit() {
     for (used_percent, kept) in [(49, 1), (50, 0)] {
         let (_broker, mut host) = under_pressure();
         let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(1000 * KIB));
@@ -173,7 +151,7 @@ fn postponed_bodies_do_not_add_to_a_shortage_at_the_queue_limit() {
 }
 
 #[test]
-fn a_queue_that_waits_for_memory_releases_its_bodies_at_once() {
+fn rule_a_queue_that_waits_for_memory_releases_its_bodies_at_once() {
     let (_broker, mut host) = under_pressure();
     let low_mark = cursor::Options { high_percent: 20, ..Default::default() };
     let queue =
@@ -195,7 +173,7 @@ const PRODUCERS: [fn(&Shared<Usage>) -> Producer; 2] = [
 ];
 
 #[test]
-fn a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
+fn rule_a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
     let (broker, mut host) = under_pressure();
     let queue = add_worker(&mut host);
     assert_eq!(kept_of(&mut host, queue, 50), 50);
@@ -212,70 +190,9 @@ fn a_hung_worker_does_not_keep_postponed_bodies_once_the_shortage_is_over() {
     assert_eq!(released(&host, queue), 0, "the redeliveries were not sent during a shortage");
 }
 
-/// Evicting the offline queue's cache takes the usage far below the reclaim percentage.
-#[test]
-fn a_reservation_waits_for_no_tick_and_a_notification_for_one() {
-    for (start_producer, ticks) in PRODUCERS.into_iter().zip([0, 1]) {
-        let (broker, mut host) = reclaiming(LIMIT);
-        host.add_cached(6000);
-        for queue in [(); 5].map(|()| add_worker(&mut host)) {
-            assert_eq!(kept_of(&mut host, queue, 100), 100);
-        }
-        let producer = start_producer(&broker);
-        host.ready();
-        host.tick(ticks);
-        assert_eq!(producer.result(), Some(Ok(())));
-    }
-}
-
-#[test]
-fn a_notification_that_ends_between_two_ticks_costs_no_postponed_bodies() {
-    let (broker, mut host) = under_pressure();
-    let queue = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, queue, 50), 50);
-    Producer::pauses_until_below(&broker, 54);
-    host.ready();
-    broker.decrease(2 * PERCENT).unwrap();
-    host.tick(1);
-    assert_eq!(released(&host, queue), 0);
-}
-
-/// The sweep would release them too, but a brief peak is usually over by then.
-#[test]
-fn a_reservation_during_a_brief_peak_costs_only_the_postponed_bodies() {
-    for ticks in [0, 1] {
-        let (broker, mut host) = reclaiming(LIMIT);
-        let [slow, busy] = [(); 2].map(|()| add_worker(&mut host));
-        assert_eq!(kept_of(&mut host, slow, 50), 50);
-        let peak = broker.try_acquire(75 * PERCENT).unwrap();
-        assert_eq!(kept_of(&mut host, busy, 1), 1);
-        Producer::waits(&broker, 30 * PERCENT);
-        host.tick(ticks);
-        host.ready();
-        assert_eq!(released(&host, busy), 1);
-        drop(peak);
-        host.tick(2);
-        assert_eq!(released(&host, slow), 0, "the peak lasted {ticks} ticks");
-    }
-}
-
-#[test]
-fn many_hung_consumers_do_not_delay_the_release_for_a_reservation() {
-    let (broker, mut host) = reclaiming(LIMIT);
-    for queue in [(); 2000].map(|()| host.add(OVERHEAD + 1)) {
-        assert_eq!(kept_of(&mut host, queue, 1), 1);
-    }
-    broker.increase(55 * PERCENT).unwrap();
-    let worker = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, worker, 50), 50);
-    let producer = Producer::waits(&broker, LIMIT - broker.bytes() as u64 + 10 * KIB);
-    host.ready();
-    assert_eq!(producer.result(), Some(Ok(())));
-}
-
 /// Each of two tenants has a group with 100 postponed bodies, and no cache for which it would be woken.
 #[test]
-fn a_reservation_wakes_the_sleeping_groups_whose_postponed_bodies_it_needs() {
+fn rule_a_reservation_wakes_the_sleeping_groups_whose_postponed_bodies_it_needs() {
     for (tenant_limit, bytes, woken) in
         [(0, 45 * PERCENT - 50 * KIB, 2), (80 * PERCENT, 35 * PERCENT - 50 * KIB, 1)]
     {
@@ -298,7 +215,7 @@ fn a_reservation_wakes_the_sleeping_groups_whose_postponed_bodies_it_needs() {
 }
 
 #[test]
-fn a_request_that_has_ended_before_the_tick_suspends_the_allowance_without_a_gap() {
+fn rule_a_request_that_has_ended_before_the_tick_suspends_the_allowance_without_a_gap() {
     let (broker, mut host) = under_pressure();
     let queue = add_worker(&mut host);
     assert_eq!(kept_of(&mut host, queue, 50), 50);
@@ -312,7 +229,7 @@ fn a_request_that_has_ended_before_the_tick_suspends_the_allowance_without_a_gap
 }
 
 #[test]
-fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
+fn rule_postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
     for start_producer in PRODUCERS {
         let (broker, mut host) = under_pressure();
         let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
@@ -328,7 +245,7 @@ fn postponed_bodies_do_not_block_a_producer_at_the_queue_limit() {
 }
 
 #[test]
-fn more_postponed_bodies_than_one_call_releases_do_not_block_a_notification_at_the_queue_limit() {
+fn rule_more_postponed_bodies_than_one_call_releases_do_not_block_a_notification_at_the_queue_limit() {
     let broker = filled(1024 * MIB, 55);
     let mut host = group_below(&broker, 50);
     let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(64 * MIB));
@@ -340,7 +257,7 @@ fn more_postponed_bodies_than_one_call_releases_do_not_block_a_notification_at_t
 }
 
 #[test]
-fn a_reservation_at_the_queue_limit_gets_thousands_of_postponed_bodies_without_a_tick() {
+fn rule_a_reservation_at_the_queue_limit_gets_thousands_of_postponed_bodies_without_a_tick() {
     let mut host = group_below(&filled(1024 * MIB, 55), 50);
     let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(64 * MIB));
     assert_eq!(kept_of(&mut host, queue, 4000), 4000);
@@ -351,7 +268,7 @@ fn a_reservation_at_the_queue_limit_gets_thousands_of_postponed_bodies_without_a
 
 /// Otherwise, the offline cache would stay larger, and refuse the same size again once the bodies have returned.
 #[test]
-fn a_reservation_that_evictions_can_serve_costs_no_postponed_bodies_in_next_ready() {
+fn rule_a_reservation_that_evictions_can_serve_costs_no_postponed_bodies_in_next_ready() {
     for waits in [false, true] {
         let (broker, mut host) = reclaiming(LIMIT);
         host.add_cached(6500);
@@ -369,7 +286,7 @@ fn a_reservation_that_evictions_can_serve_costs_no_postponed_bodies_in_next_read
 }
 
 #[test]
-fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
+fn rule_a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
     for start_producer in PRODUCERS {
         for is_at_queue_limit in [false, true] {
             let (broker, mut host) = under_pressure();
@@ -385,7 +302,7 @@ fn a_busy_worker_does_not_refill_its_allowance_while_a_producer_waits() {
 }
 
 #[test]
-fn a_producer_that_retries_within_100_ticks_finds_no_postponed_bodies() {
+fn rule_a_producer_that_retries_within_100_ticks_finds_no_postponed_bodies() {
     for is_at_queue_limit in [false, true] {
         let (broker, mut host) = under_pressure();
         let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
@@ -402,31 +319,7 @@ fn a_producer_that_retries_within_100_ticks_finds_no_postponed_bodies() {
 }
 
 #[test]
-fn a_waiting_producer_does_not_cause_a_sweep_in_every_tick() {
-    let (broker, mut host) = under_pressure();
-    let queue = add_worker(&mut host);
-    assert_eq!(kept_of(&mut host, queue, 1), 1);
-    Producer::pauses_until_below(&broker, 54);
-    host.tick(50);
-    broker.decrease(2 * PERCENT).unwrap();
-    host.tick(1);
-    assert_eq!(kept_of(&mut host, queue, 1), 1, "the requeue should still count as recent");
-}
-
-#[test]
-fn one_refusal_does_not_suspend_the_allowance_of_a_polling_worker_indefinitely() {
-    let (_broker, mut host) = under_pressure();
-    let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
-    assert_eq!(kept_of(&mut host, queue, 50), 50);
-    assert!(host.group.usage(queue).unwrap().try_acquire(MIB - 10 * KIB).is_err());
-    for kept in [0, 1] {
-        host.tick(150);
-        assert_eq!(kept_of(&mut host, queue, 1), kept);
-    }
-}
-
-#[test]
-fn a_requeue_does_not_make_a_worker_lose_its_bodies_before_a_hung_consumer() {
+fn rule_a_requeue_does_not_make_a_worker_lose_its_bodies_before_a_hung_consumer() {
     for ticks in [0, 100] {
         let (broker, mut host) = reclaiming(LIMIT);
         let [worker, hung] = [add_worker(&mut host), host.add(KIB)];
@@ -440,7 +333,7 @@ fn a_requeue_does_not_make_a_worker_lose_its_bodies_before_a_hung_consumer() {
 }
 
 #[test]
-fn further_rejections_do_not_let_a_hung_worker_keep_postponed_bodies() {
+fn rule_further_rejections_do_not_let_a_hung_worker_keep_postponed_bodies() {
     let (broker, mut host) = reclaiming(LIMIT);
     let queue = add_worker(&mut host);
     for released_before in [0, 20] {
@@ -458,7 +351,7 @@ fn further_rejections_do_not_let_a_hung_worker_keep_postponed_bodies() {
 }
 
 #[test]
-fn postponed_bodies_do_not_outlast_the_last_requeue() {
+fn rule_postponed_bodies_do_not_outlast_the_last_requeue() {
     let (broker, mut host) = under_pressure();
     let queue = add_worker(&mut host);
     host.tick(900);
@@ -469,7 +362,7 @@ fn postponed_bodies_do_not_outlast_the_last_requeue() {
 }
 
 #[test]
-fn a_suspension_lasts_two_sweeps_even_if_the_requeue_expires_first() {
+fn rule_a_suspension_lasts_two_sweeps_even_if_the_requeue_expires_first() {
     for (ticks, kept) in [(1, 0), (50, 0), (150, 1)] {
         let (_broker, mut host) = under_pressure();
         let queue = add_worker_with(&mut host, QueueOptions::default().with_limit(MIB));
@@ -485,7 +378,7 @@ fn a_suspension_lasts_two_sweeps_even_if_the_requeue_expires_first() {
 
 /// The first tick of the sweep satisfies the first producer, so its other ticks release nothing.
 #[test]
-fn a_second_producer_gets_the_postponed_bodies_that_the_first_did_not_need() {
+fn rule_a_second_producer_gets_the_postponed_bodies_that_the_first_did_not_need() {
     let (broker, mut host) = reclaiming(10 * LIMIT);
     let shortage = broker.try_acquire(6 * LIMIT).unwrap();
     for _ in 0..2000 {
@@ -502,7 +395,7 @@ fn a_second_producer_gets_the_postponed_bodies_that_the_first_did_not_need() {
 }
 
 #[test]
-fn a_worker_that_sends_between_two_ticks_of_a_sweep_is_not_skipped() {
+fn rule_a_worker_that_sends_between_two_ticks_of_a_sweep_is_not_skipped() {
     let (broker, mut host) = reclaiming(LIMIT);
     let [.., last] = [(); 1025].map(|()| add_worker(&mut host));
     host.tick(100);

@@ -26,4 +26,7 @@ static inline void check_at_most(long long got, long long max, const char* text,
 /* Compares two integers, and prints both if the first is larger. */
 #define CHECK_AT_MOST(got, max) check_at_most((long long)(got), (long long)(max), #got, __FILE__, __LINE__)
 
+/* Calls a test of a rule of today's paging policy, unless the environment variable PROMISES_ONLY is set. */
+#define RULE(call) (getenv("PROMISES_ONLY") != NULL ? (void)0 : (call))
+
 #endif

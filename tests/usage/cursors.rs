@@ -85,7 +85,9 @@ fn a_dropped_cursor_withdraws_its_request_or_gives_back_the_grant() {
 }
 
 /// Changes the limit at each use of the allocator in a pull. The pull must not fail, and `on_ready` must not get lost.
-fn change_limit_during_pull(new_consumer: impl Fn() -> Consumer) {
+/// Returns the number of pulls that were interrupted.
+fn change_limit_during_pull(new_consumer: impl Fn() -> Consumer) -> u64 {
+    let mut interrupted_pulls = 0;
     for limit in [LIMIT - 1, LIMIT + 1, 100 * LIMIT] {
         for calls in 0.. {
             let mut consumer = new_consumer();
@@ -93,13 +95,26 @@ fn change_limit_during_pull(new_consumer: impl Fn() -> Consumer) {
             let limited = consumer.limited.clone();
             interrupt_after(calls, move || join(thread::spawn(move || limited.set_limit(limit).unwrap())));
             let has_message = consumer.pull();
-            if !was_interrupted() {
-                assert!(calls > 0);
-                break;
-            }
+            let is_interrupted = was_interrupted();
             consumer.limited.set_limit(100 * LIMIT).unwrap();
             assert!(has_message || consumer.gets_a_message(), "{limit} after {calls} calls");
+            if !is_interrupted {
+                break;
+            }
+            interrupted_pulls += 1;
         }
+    }
+    interrupted_pulls
+}
+
+/// Otherwise, the next three tests would only change the limit after the pull.
+#[test]
+fn rule_a_pull_that_begins_to_wait_uses_the_allocator_of_its_tracker() {
+    for waits_for_parent in [false, true] {
+        assert_ne!(
+            change_limit_during_pull(|| Consumer::new(waits_for_parent, LIMIT, EndlessStore(|_| 100))),
+            0
+        );
     }
 }
 
@@ -125,7 +140,7 @@ fn a_limit_changes_while_a_pull_begins_to_wait_for_more_than_the_budget() {
 
 /// With a parent, the request of a full queue is listed twice, and a new limit can come in between.
 #[test]
-fn a_new_limit_of_the_queue_does_not_fail_a_pull() {
+fn rule_a_new_limit_of_the_queue_does_not_fail_a_pull() {
     let heap = interrupting_heap();
     let queue = tracker_in(&heap, LIMIT, Some(&tracker_in(&heap, 0, None)));
     let mut cursor = Cursor::new(queue.clone(), EndlessStore(|_| 100), Options::default(), &heap).unwrap();

@@ -46,7 +46,8 @@ impl Workload {
                 match broker.pull() {
                     Ok(sequence) => _ = sequence.map(|sequence| broker.acknowledge(sequence)),
                     Err(error) => {
-                        assert_eq!((error, broker.missing()), (Error::LateRemovals, 0));
+                        assert!(!matches!(error, Error::Missing { .. }), "{error}");
+                        assert_eq!(broker.missing(), 0);
                         errors += 1;
                     }
                 }
@@ -58,7 +59,9 @@ impl Workload {
 }
 
 #[test]
-fn a_queue_that_cannot_catch_up_reports_that_from_time_to_time() {
+fn rule_a_queue_that_cannot_catch_up_reports_that_from_time_to_time() {
+    let text = Error::LateRemovals.to_string();
+    assert!(text.contains("call remove_message as soon as") && text.contains("store_expires_rows"));
     let workloads = [
         LATE,
         Workload { delay: 3, ..LATE },
@@ -72,15 +75,13 @@ fn a_queue_that_cannot_catch_up_reports_that_from_time_to_time() {
 }
 
 #[test]
-fn both_steps_that_the_error_names_let_the_queue_catch_up() {
-    let text = Error::LateRemovals.to_string();
-    assert!(text.contains("call remove_message as soon as") && text.contains("store_expires_rows"));
+fn a_queue_catches_up_if_removals_are_prompt_or_its_store_expires_rows() {
     assert_eq!(Workload { delay: 0, ..LATE }.run(), (0, false));
     assert_eq!(Workload { store_expires_rows: true, ..LATE }.run(), (0, false));
 }
 
 #[test]
-fn short_or_rare_waits_cause_no_error_even_if_the_consumer_is_slow() {
+fn rule_short_or_rare_waits_cause_no_error_even_if_the_consumer_is_slow() {
     assert_eq!(Workload { delay: 1, credit: 6, ..LATE }.run(), (0, true));
     assert_eq!(Workload { interval: 25, delay: 4, credit: 6, ..LATE }.run(), (0, true));
 }
@@ -98,7 +99,7 @@ fn wait_for_one_removal(broker: &mut Broker, ticks: u64) {
 }
 
 #[test]
-fn a_wait_that_merely_spans_a_tick_is_not_late() {
+fn rule_a_wait_that_merely_spans_a_tick_is_not_late() {
     let mut broker = Broker::new(1..=5000, &[]);
     wait_for_one_removal(&mut broker, 1);
     for _ in 0..400 {
@@ -108,7 +109,7 @@ fn a_wait_that_merely_spans_a_tick_is_not_late() {
 }
 
 #[test]
-fn a_queue_that_has_caught_up_keeps_no_error_for_its_next_backlog() {
+fn rule_a_queue_that_has_caught_up_keeps_no_error_for_its_next_backlog() {
     // The fifteenth wait would cause an error.
     let mut broker = Broker::new(1..=15 * 11, &[]);
     (0..15).for_each(|_| wait_for_one_removal(&mut broker, 10));
