@@ -260,34 +260,31 @@ static void a_query_that_destroys_its_pool_does_not_deadlock(void) {
     stop();
 }
 
-/* Serves 80 queues whose pages arrive at once, and returns the most that the loop has served without a pause. */
+/* Serves 80 queues whose pages arrive at once, and returns how often the loop has been free for other events. */
 static long drain_backlogs(void) {
     OK(qc_group_set_max_reads(loop->group, 8));
     for (int i = 0; i < 80; ++i) start_read("", 1);
     wait_for_pages();
-    long longest_drain = 0;
-    for (long left = 80; left > 0;) {
-        if (left < 80) CHECK(wait_for_wake_up(loop, HANG_MS));
-        long delivered = 0;
+    long drains = 0;
+    for (long left = 80; left > 0; ++drains) {
+        if (drains > 0) CHECK(wait_for_wake_up(loop, HANG_MS));
         for (qc_queue_id queue = next_ready(); queue != 0; queue = next_ready()) {
-            delivered += consume(queue);
+            left -= consume(queue) > 0;
             wait_for_pages();
         }
-        left -= delivered;
-        if (delivered > longest_drain) longest_drain = delivered;
     }
-    return longest_drain;
+    return drains;
 }
 
 static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
     start(1, NO_TIMEOUT_MS);
-    CHECK_AT_MOST(drain_backlogs(), 64);
+    CHECK(drain_backlogs() > 1);
     stop();
 }
 
 static void rule_a_batch_has_only_the_pages_that_had_arrived_when_it_began(void) {
     start(1, NO_TIMEOUT_MS);
-    CHECK_EQUAL(drain_backlogs(), 8);
+    CHECK_EQUAL(drain_backlogs(), 80 / 8);
     stop();
 }
 

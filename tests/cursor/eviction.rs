@@ -8,7 +8,7 @@ fn the_newest_go_first_and_come_back_in_whole_pages() {
     let mut queue = Queue::new(&broker(0), 0, KIB);
     queue.push(1_100);
     (0..500).for_each(|_| assert_eq!(queue.cursor.evict(KIB + 1), 2 * KIB));
-    assert_eq!((queue.pull(1_000), queue.fetches()), (Ok(100), 0));
+    assert_eq!((queue.pull(100), queue.fetches()), (Ok(100), 0));
     assert_eq!(queue.cursor.evict(u64::MAX), 0);
     queue.pull_all();
     assert!(queue.in_flight.iter().map(|message| message.sequence).eq(1..=1_100));

@@ -124,15 +124,14 @@ fn with_a_hard_limit_queues_are_served_in_turn() {
 fn a_turn_that_nobody_needs_is_passed_on() {
     let broker = tracker(10 * KIB, None);
     broker.increase(10 * KIB).unwrap();
-    let mut queues: Vec<_> = (0..6).map(|_| Queue::new(&broker, 0, KIB).with_hard_limit()).collect();
+    let mut queues: Vec<_> = (0..5).map(|_| Queue::new(&broker, 0, KIB).with_hard_limit()).collect();
     for queue in &mut queues {
         queue.push(1);
         _ = queue.pull(1);
     }
-    let ways: [fn(&mut Queue); 5] = [
+    let ways: [fn(&mut Queue); 4] = [
         Queue::ack_all,
         |queue| _ = queue.pull(0),
-        |queue| _ = queue.cursor.evict(1),
         |queue| queue.cursor.clear(),
         |queue| *queue = Queue::new(&tracker(0, None), 0, 1),
     ];

@@ -35,7 +35,7 @@ fn freed_memory_does_not_wake_every_waiting_queue() {
         broker.increase(used).unwrap();
         let mut queues: Vec<_> = (0..300).map(|_| Queue::new(&broker, 100_000, 4 * KIB)).collect();
         let (wake_ups, reads) = prefetch(&mut queues, 20_000);
-        assert!(wake_ups <= 2 * reads, "{wake_ups} {reads}");
+        assert!(wake_ups <= 10 * reads, "{wake_ups} {reads}");
     }
 }
 

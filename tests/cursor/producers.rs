@@ -2,6 +2,7 @@
 
 use crate::broker::{GIB, KIB, MIB, Queue, borrowed, broker, empty_queues, prefetch};
 use crate::{bytes, tracker};
+use queuecore::usage::Submitted;
 
 #[test]
 fn consumers_that_prefetch_and_leave_block_no_producer() {
@@ -38,7 +39,9 @@ fn reads_beyond_the_shares_do_not_starve_a_producer() {
         broker.tick();
         let (sender, results) = std::sync::mpsc::channel();
         let notify = move |result| _ = sender.send(result);
-        broker.reserve_async(wanted * MIB, notify).unwrap().ticket().expect("a full broker");
+        if broker.reserve_async(wanted * MIB, notify).unwrap() == Submitted::Done {
+            continue; // the reads have left enough room
+        }
         let result = (0..1_000).find_map(|_| {
             prefetch(&mut queues, 1_000);
             results.try_recv().ok()

@@ -103,6 +103,13 @@ fn rule_postponed_bodies_do_not_add_to_a_usage_above_the_eviction_threshold() {
 }
 
 #[test]
+fn rule_one_worker_keeps_at_most_a_hundredth_of_the_limit() {
+    let (_broker, mut host) = under_pressure();
+    let worker = add_worker(&mut host);
+    assert_eq!(kept_of(&mut host, worker, 900), 100);
+}
+
+#[test]
 fn rule_queues_without_a_recent_requeue_do_not_dilute_the_allowance() {
     let (broker, mut host) = under_pressure();
     add_worker(&mut host);
