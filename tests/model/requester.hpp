@@ -1,60 +1,69 @@
-// A producer that makes one request after another at a tracker.
-#ifndef QUEUECORE_TESTS_TRACE_REQUESTER_HPP
-#define QUEUECORE_TESTS_TRACE_REQUESTER_HPP
+// A producer that competes with the queues: it asks a tracker for memory, or for a low-watermark notification.
+#pragma once
 
 #include "habits.hpp"
-#include "request.hpp"
-#include "world.hpp"
-
-#include <optional>
+#include "tracker.hpp"
 
 class Requester {
   public:
-    // The sizes of its requests are parts of `limit`. The first one comes within 50 ticks.
-    Requester(World& world, qc_usage* usage, std::uint64_t limit, const RequestHabits& habits)
-        : world_(world), usage_(usage), limit_(limit), habits_(habits), due_at_(world.tick + 1 + habits.pause_ticks % 50) {}
+    // The sizes of its requests are parts of `limit`.
+    Requester(World& world, Tracker& tracker, Bytes limit, const RequestHabits& habits)
+        : world_(world), tracker_(tracker), limit_(limit), habits_(habits), due_at_(world.now + habits.first_step) {}
+    Requester(const Requester&) = delete;
     ~Requester() { finish(); }
 
-    // Call it once in each tick.
     void step() {
-        if (!request_ && habits_.asks != Asks::never && world_.tick >= due_at_)
-            ask(request_.emplace(world_.next_number++, usage_, world_.events));
-        if (!request_) return;
-        if (was_waiting_ && !request_->is_waiting()) {
-            was_waiting_ = false;
-            due_at_ = world_.tick + habits_.hold_ticks;
-        }
-        if (world_.tick >= due_at_) finish();
+        if (state_ == State::pausing && world_.now >= due_at_) ask();
+        if (state_ != State::pausing && world_.now >= due_at_) finish();
     }
 
   private:
-    void ask(Request& request) {
-        const std::uint64_t max_bytes = 1 + (limit_ * habits_.percent_of_limit - 1) / 100;
-        const std::uint64_t bytes = habits_.varies_size ? 1 + world_.dice.below(max_bytes) : max_bytes;
-        was_waiting_ = true;
-        due_at_ = world_.tick + habits_.patience_ticks;
-        switch (habits_.asks) {
-            case Asks::reserve: return request.reserve(bytes);
-            case Asks::admit: return request.admit(bytes);
-            case Asks::try_reserve: return request.try_reserve(bytes);
-            case Asks::notify_below: return request.notify_below(habits_.mark);
-            case Asks::never: return;
-        }
+    enum class State { pausing, waiting, granted, failed };
+
+    static void on_outcome(void* context, qc_status status) {
+        Requester& self = *static_cast<Requester*>(context);
+        require(self.state_ == State::waiting, "A request has a second outcome, or one after its cancellation.");
+        self.world_.note("outcome", {{"requester", self.number_}, {"status", status}});
+        self.state_ = status == QC_OK ? State::granted : State::failed;
+        self.due_at_ = self.world_.now + self.habits_.hold;
+        self.world_.totals.granted_requests += status == QC_OK;
+        if (status == QC_OK && self.habits_.asks == Asks::admit) self.tracker_.note_forced(self.bytes_);
+    }
+
+    void ask() {
+        const Bytes max_bytes = 1 + (limit_ * habits_.percent - 1) / 100;
+        bytes_ = habits_.varies_size ? 1 + world_.dice.below(max_bytes) : max_bytes;
+        state_ = State::waiting;
+        due_at_ = world_.now + habits_.patience;
+        world_.note("request", {{"requester", number_}, {"asks", habits_.asks}, {"bytes", bytes_}});
+        const qc_status status = call();
+        if (status != QC_OK || habits_.asks == Asks::try_reserve) on_outcome(this, status);
+        tracker_.check();
+    }
+
+    qc_status call() {
+        qc_usage* usage = tracker_.usage();
+        if (habits_.asks == Asks::reserve) return qc_usage_reserve_async(usage, bytes_, on_outcome, this, &ticket_);
+        if (habits_.asks == Asks::admit) return qc_usage_admit_async(usage, bytes_, on_outcome, this, &ticket_);
+        if (habits_.asks == Asks::try_reserve) return qc_usage_try_reserve(usage, bytes_);
+        return qc_usage_notify_below(usage, static_cast<std::int32_t>(habits_.percent), on_outcome, this, &ticket_);
     }
 
     void finish() {
-        if (request_) request_->finish();
-        request_.reset();
-        due_at_ = world_.tick + habits_.pause_ticks;
+        world_.note("finish", {{"requester", number_}});
+        if (state_ == State::waiting) require_ok(qc_usage_cancel(tracker_.usage(), ticket_));
+        if (state_ == State::granted && habits_.asks != Asks::notify_below) require_ok(qc_usage_decrease(tracker_.usage(), bytes_));
+        state_ = State::pausing;
+        due_at_ = world_.now + habits_.pause;
     }
 
     World& world_;
-    qc_usage* const usage_;
-    const std::uint64_t limit_;
+    Tracker& tracker_;
+    const Bytes limit_;
     const RequestHabits habits_;
-    std::uint64_t due_at_; // the tick at which it asks, or finishes its request
-    std::optional<Request> request_;
-    bool was_waiting_ = false;
+    const int number_ = world_.next_number++;
+    State state_ = State::pausing;
+    Steps due_at_; // when it asks, or finishes its request
+    Bytes bytes_ = 0;
+    std::uint64_t ticket_ = 0;
 };
-
-#endif

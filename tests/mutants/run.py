@@ -15,7 +15,6 @@ from typing import NamedTuple
 TOP = Path(__file__).resolve().parents[2]
 TARGET = (TOP / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 COPY = TARGET / "mutants"
-DIGESTS = "tests/model/group_digests.txt"
 FAILURE = re.compile(rb"--- FAILED$|: ERROR: ")  # as printed by `cargo test --quiet` and by doctest
 
 
@@ -56,7 +55,7 @@ def loads(suite: str, variables: str = "") -> Test:
                 f"TEST_TIMEOUT=300 LIBRARY=target/unchecked/debug/libqueuecore.so {variables} tests/loads/run.sh {suite}")
 
 
-REPLAY = f'LD_LIBRARY_PATH=target/debug timeout 300 ../trace/groups digests 0 "$(wc -l <{DIGESTS})" | cmp - {DIGESTS}'
+REPLAY = "LD_LIBRARY_PATH=target/debug TEST_SCALE=full timeout 600 ../model/model_test rule_paging_decisions"
 LOOM = """--config 'build.rustflags=["--cfg=loom"]' --target-dir target/loom"""
 TESTS_OF_FILE = {
     "mutants.txt": {
@@ -128,7 +127,7 @@ def main() -> int:
     numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
     subprocess.run([TOP / "scripts/install-deps.sh", "doctest", "mutants"], check=True)
     # This builds the program that replays the digests.
-    subprocess.run([TOP / "tests/model/run.sh", "check"], env={**os.environ, "PARTS": "groups"}, check=True)
+    subprocess.run([TOP / "tests/model/run.sh", "check"], env={**os.environ, "SEEDS": "1"}, check=True)
     # With new times, or Cargo would keep the last mutant's library.
     ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
     shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)
