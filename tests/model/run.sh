@@ -34,7 +34,7 @@ compare() {
         $1 == $2 { before[NR] = $1; delete before[NR - 10]; next }
         { print "at:  " time
           for (line = NR - 10; line < NR; line++) if (line in before) print "     " before[line]
-          print "old: " $1; print "new: " $2; exit }' <(paste "$work"/{old,new}.txt)
+          print "old: " $1; print "new: " $2; exit }' <(paste "$work"/{old,new}.txt || true)
     exit 1
 }
 
@@ -45,7 +45,9 @@ esac
 scripts/install-deps.sh cpp doctest
 [[ -n $library ]] || { make build && library=$target/release/libqueuecore.so; }
 mkdir -p "$work"
-if [[ ! -e $work/model_test || -n $(find tests/{model,harness} include -name '*.[ch]*' -newer "$work/model_test") ]]; then
+# The program needs the soname of the library that it was linked with.
+if ! grep --quiet --no-messages --fixed-strings "$(soname "$library")" "$work/model_test" ||
+    [[ -n $(find tests/{model,harness} include -name '*.[ch]*' -newer "$work/model_test") ]]; then
     g++ -std=c++23 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Wl,-z,lazy -Iinclude "$PWD/tests/model/model_test.cpp" \
         "$(doctest_main)" -L"$(loadable_library "$library")" -lqueuecore -o "$work/model_test"
 fi
