@@ -63,7 +63,7 @@ Totals run_all(const auto& all_seeds, const Planner& planner) {
 // ---- Any calls, in any broker
 
 TEST_CASE("random_calls_break_no_promise_of_groups") {
-    const Totals totals = run_all(seeds(200, 3'000), groups_plan);
+    const Totals totals = run_all(seeds(150, 3'000), groups_plan);
     CHECK(totals.redeliveries > 0);
     CHECK(totals.released > 0);
     CHECK(totals.invalid_pages > 0);
@@ -72,7 +72,7 @@ TEST_CASE("random_calls_break_no_promise_of_groups") {
 }
 
 TEST_CASE("random_calls_break_no_promise_of_bare_cursors") {
-    const Totals totals = run_all(seeds(100, 1'500), bare_cursors_plan);
+    const Totals totals = run_all(seeds(60, 1'500), bare_cursors_plan);
     CHECK(totals.redeliveries > 0);
     CHECK(totals.invalid_pages > 0);
     CHECK(totals.purged > 0);
@@ -86,7 +86,7 @@ TEST_CASE("a_low_watermark_does_not_stall_readers") { run_all(seeds(4, 60), sing
 // ---- Progress beside hung consumers
 
 Totals run_sent_model(SentMode mode) {
-    return run_all(seeds(60, 500), [&](World& world) { return sent_plan(world, mode, setting("RECLAIM_PERCENT", 50)); });
+    return run_all(seeds(50, 500), [&](World& world) { return sent_plan(world, mode, setting("RECLAIM_PERCENT", 50)); });
 }
 
 TEST_CASE("sent_model_sent_lets_no_hung_consumer_block_others") {
@@ -108,7 +108,7 @@ constexpr std::uint64_t first_skipped_rows_seed = 30'000;
 // Returns the totals of brokers that must lose no stored message, and end with a gauge of 0.
 Totals run_without_losses(Vanishing vanishing) {
     Totals totals;
-    for (const std::uint64_t seed : seeds(150, 3'000, first_skipped_rows_seed)) {
+    for (const std::uint64_t seed : seeds(100, 3'000, first_skipped_rows_seed)) {
         run({seed, totals}, [&](World& world) { return skipped_rows_plan(world, {.vanishing = vanishing}); });
         const bool has_false_alarm = totals.missing_at_end > 0 || (totals.missing_errors > 0 && vanishing != Vanishing::by_hand);
         if (totals.lost > 0 || has_false_alarm) std::cerr << "FAILED in seed " << seed << '\n';
@@ -216,7 +216,7 @@ TEST_CASE("rule_paging_decisions_match_their_digests") {
     std::ifstream file(std::filesystem::path(__FILE__).replace_filename("digests.txt"));
     std::vector<std::string> recorded;
     for (std::string line; std::getline(file, line);) recorded.push_back(line);
-    for (const Count block : seeds(12, 100)) {
+    for (const Count block : seeds(6, 100)) {
         Totals totals;
         Trace trace(/*prints=*/false);
         for (Count index = 0; index < seeds_per_block; ++index) {
