@@ -25,7 +25,7 @@
 //! - Consumers that collect a batch have earned no weight yet: see `Queue::note_window`.
 //! - A queue has the lowest weight between polls: see `Queue::note_departure`.
 //!
-//! `tests/loads/weighted_quotas.cpp` has a workload for each part of the rule, and for each of these exceptions.
+//! `tests/loads/sharing.cpp` has a workload for each part of the rule, and for each of these exceptions.
 //!
 //! # Why the guarantees hold
 //! Weights decide how large pages and caches may be, and which cache is evicted first. However small a queue's

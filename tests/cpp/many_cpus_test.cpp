@@ -1,4 +1,4 @@
-// A simulation: how often would a tracker move a cache line between the CPUs of a large machine? `make bench-usage` prints it.
+// A simulation: how often would a tracker move a cache line between the CPUs of a large machine? `make bench BENCH=usage` prints it.
 //
 // One thread plays all CPUs. After each call, the tracker's memory is compared with a copy. A line that has changed, and that
 // another CPU changed last, is a transfer. Reads are not seen, and neither is a lock that a call takes and releases.

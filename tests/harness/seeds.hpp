@@ -19,11 +19,15 @@ inline std::uint64_t parse_number(std::string_view argument) {
     std::exit(2);
 }
 
+inline bool is_full_scale() {
+    const char* scale = std::getenv("TEST_SCALE");
+    return scale != nullptr && std::string_view(scale) == "full";
+}
+
 // Returns the seeds of a seeded test: `full_count` of them with TEST_SCALE=full, and otherwise `sample_count`. SEEDS
 // overrides the count, and FIRST_SEED the first seed.
 inline auto seeds(std::uint64_t sample_count, std::uint64_t full_count, std::uint64_t first = 0) {
-    const char* scale = std::getenv("TEST_SCALE");
-    std::uint64_t count = scale != nullptr && std::string_view(scale) == "full" ? full_count : sample_count;
+    std::uint64_t count = is_full_scale() ? full_count : sample_count;
     if (const char* text = std::getenv("SEEDS")) count = parse_number(text);
     if (const char* text = std::getenv("FIRST_SEED")) first = parse_number(text);
     return std::views::iota(first, first + count);

@@ -2,7 +2,6 @@
 #ifndef QUEUECORE_TESTS_LOADS_ORDINARY_HPP
 #define QUEUECORE_TESTS_LOADS_ORDINARY_HPP
 
-#include "../harness/runs.hpp"
 #include "broker.hpp"
 
 namespace ordinary {
@@ -101,40 +100,31 @@ inline Queue& add_busy_queue(Broker& broker, const Load& load, std::size_t group
     return queue;
 }
 
-inline Counts run_busy_queues(Broker& broker, const Load& load) {
+inline Outcome run_busy_queues(Broker& broker, const Load& load) {
     std::vector<Queue*> busy;
     for (std::uint64_t i = 0; i < load.busy_queues; ++i) busy.push_back(&add_busy_queue(broker, load, i + 1));
     broker.run(seconds * second);
-    return broker.measure(busy, seconds * second);
+    broker.measure(busy, seconds * second);
+    return broker.outcome(busy);
 }
 
-// Prints what the busy queues deliver beside their neighbours, and alone with unlimited memory.
-inline void play(std::uint64_t seed, Variant variant) {
+// The busy queues need at most one read for 8 messages, and 80 % of the throughput that they have alone with unlimited memory.
+template <Variant variant>
+Outcome play(std::uint64_t seed) {
     const Load load(seed, variant);
     Broker shared(load.limit, variant == Variant::two_groups ? 2 : 1);
     shared.world.disk = load.disk;
     add_empty_queues(shared, load);
     add_neighbours(shared, load);
     shared.run(100 * millisecond);
-    const Counts counts = run_busy_queues(shared, load);
+    Outcome outcome = run_busy_queues(shared, load);
 
     Broker alone(MiB * MiB, 1);
     alone.world.disk = load.disk;
     alone.world.reads_ahead = false; // a full broker does not read ahead, so the standard stays the same
-    const Counts counts_alone = run_busy_queues(alone, load);
-    print_run(seed, {{"reads", counts.reads},
-                     {"loaded", counts.loaded},
-                     {"delivered", counts.acknowledged},
-                     {"alone", counts_alone.acknowledged},
-                     {"consumers", load.consumers},
-                     {"neighbour", load.neighbour},
-                     {"mib", load.limit / MiB},
-                     {"busy", load.busy_queues},
-                     {"empty", load.empty_queues},
-                     {"bytes", load.messages.bytes},
-                     {"prefetch", load.prefetch},
-                     {"write_ms", load.disk.write_time / millisecond},
-                     {"read_ms", load.disk.read_time / millisecond}});
+    const Count delivered = outcome.counts.acknowledged, delivered_alone = run_busy_queues(alone, load).counts.acknowledged;
+    outcome.note("slow or short pages", outcome.counts.reads * 8 > delivered || delivered * 10 < delivered_alone * 8);
+    return outcome;
 }
 
 } // namespace ordinary

@@ -2,7 +2,7 @@
 #ifndef QUEUECORE_TESTS_LOADS_PRODUCER_HPP
 #define QUEUECORE_TESTS_LOADS_PRODUCER_HPP
 
-#include "queue.hpp"
+#include "broker.hpp"
 
 #include <optional>
 
@@ -27,6 +27,12 @@ class Producer {
 
     // Includes a wait that has not ended.
     Nanoseconds longest_wait() const { return std::max(longest_wait_, is_waiting_ ? world_.schedule.now() - asked_at_ : 0); }
+
+    // Adds its longest wait to an outcome, and returns that wait.
+    Nanoseconds add_wait_to(Outcome& outcome) const {
+        outcome.counts.longest_wait = std::max(outcome.counts.longest_wait, longest_wait());
+        return longest_wait();
+    }
 
   private:
     void ask() {

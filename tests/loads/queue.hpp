@@ -1,87 +1,11 @@
-// One queue with its store, its producers and its consumer. It checks that no message is skipped, or read before its commit.
+// One queue of the simulated broker, with its producers, its operator and its consumer.
 #ifndef QUEUECORE_TESTS_LOADS_QUEUE_HPP
 #define QUEUECORE_TESTS_LOADS_QUEUE_HPP
 
-#include "../harness/check.h"
-#include "../harness/dice.hpp"
-#include "../harness/page.hpp"
-#include "schedule.hpp"
-#include <queuecore.hpp>
+#include "store.hpp"
 
-#include <set>
-
-constexpr Nanoseconds network_delay = millisecond / 2;
-
-// The store that all queues of a broker share.
-struct Disk {
-    Nanoseconds read_time = 0;    // give or take a quarter; 0: it answers at once
-    Nanoseconds time_per_row = 0; // a read takes this and `time_per_mib` in addition
-    Nanoseconds time_per_mib = 0;
-    Nanoseconds write_time = 0; // 0: a message is stored before its push
-    bool commits_in_groups = false;
-    bool returns_short_pages = false;
-    bool hides_errors = false; // every read returns an empty page, which stops its queue
-    Nanoseconds flooded_until = 0;
-};
-
-// The connections of a store, for which reads wait in FIFO order.
-class Connections {
-  public:
-    explicit Connections(Count count) : busy_until_(count) {}
-
-    // Returns the time from now until a new read of this duration has ended.
-    Nanoseconds occupy(Nanoseconds now, Nanoseconds duration) {
-        Nanoseconds& end = *std::min_element(busy_until_.begin(), busy_until_.end());
-        end = std::max(end, now) + duration;
-        return end - now;
-    }
-
-  private:
-    std::vector<Nanoseconds> busy_until_;
-};
-
-// Why the store has ended a page.
-enum class PageEnd { no_more_rows, no_room, stopped_early, failed };
-
-struct World {
-    Schedule schedule;
-    Dice dice{7};
-    Disk disk;
-    qc_queue_options queue_options{};
-    bool reports_sent = false;      // BasicBroker::set_reclaim_percent() sets it
-    bool releases_manually = false; // instead: release_body() when a write completes, from 50 % usage
-    Nanoseconds send_time = network_delay;
-    bool reads_ahead = std::getenv("READ_AHEAD") != nullptr;
-    // Runs inside each read. If that is asynchronous, the event that it returns runs once the group has its result.
-    std::function<Schedule::Event(qc_queue_id, PageEnd)> on_read = [](qc_queue_id /*queue*/, PageEnd /*end*/) { return [] {}; };
-
-    // Returns a time, give or take a quarter.
-    Nanoseconds about(Nanoseconds time) { return time * (750 + dice.below(501)) / 1000; }
-};
-
-struct Messages {
-    std::uint64_t bytes = KiB;
-    std::uint64_t sequence_step = 1;
-    bool has_mixed_sizes = false; // from 1/64 of `bytes` up to `bytes`
-    Count large_one_in = 0;       // one message in so many has 256 KiB instead; 0: none
-};
-
-struct Counts {
-    Counts& operator+=(const Counts& other) {
-        reads += other.reads;
-        loaded += other.loaded;
-        delivered += other.delivered;
-        acknowledged += other.acknowledged;
-        discarded += other.discarded;
-        return *this;
-    }
-
-    std::uint64_t reads = 0;
-    std::uint64_t loaded = 0;
-    std::uint64_t delivered = 0;
-    std::uint64_t acknowledged = 0;
-    std::uint64_t discarded = 0;
-};
+// Counts across all brokers, whether a workload measures them or not, as the instructions of a process do.
+inline Count all_deliveries = 0;
 
 // Stands between a queue and its consumers, if a broker does more than pass each message on at once; see sockets.hpp.
 class Dispatcher {
@@ -93,19 +17,15 @@ class Dispatcher {
     virtual void settle(std::uint64_t sequence) = 0;
 };
 
-// `Group` is queuecore::Group, or a competitor with the same calls.
+// `Group` is queuecore::Group, or has the same calls, as OwningGroup and the competitors do.
 template <typename Group>
-class BasicQueue : public queuecore::Store {
+class BasicQueue : public QueueStore {
   public:
     // The store has `stored` messages from before a restart.
     BasicQueue(World& world, Group& group, const Messages& messages, std::uint64_t stored)
-        : world_(world), group_(group), messages_(messages), stored_(stored), id_(group.add_queue(*this, world.queue_options)) {
-        for (std::uint64_t i = 0; i < stored; ++i) append(false);
-        group_.open(id_, messages_.sequence_step, stored * messages_.sequence_step);
-        if (world.reads_ahead) set_read_ahead(true);
+        : QueueStore(world, messages, stored), group_(group) {
+        open();
     }
-
-    qc_queue_id id() const { return id_; }
 
     queuecore::Usage& usage() const { return *group_.usage(id_); }
 
@@ -113,11 +33,49 @@ class BasicQueue : public queuecore::Store {
 
     qc_cursor_stats stats() const { return group_.queue_stats(id_); }
 
+    // ---- Producers
+
+    // Pushes a message as uncommitted.
+    Sequence begin_write() {
+        push(append(true));
+        return table.last();
+    }
+
+    // The same, with push_reserved if the memory is free.
+    void begin_write_and_try_to_reserve() {
+        const Row& row = append(true);
+        if (queuecore::Reservation bytes = usage().try_acquire(row.bytes)) push_reserved(row, bytes);
+        else push(row);
+    }
+
+    void commit(Sequence sequence) {
+        table.at(sequence).is_uncommitted = false;
+        group_.committed(id_, sequence);
+    }
+
+    void roll_back(Sequence sequence) {
+        table.at(sequence).is_uncommitted = false;
+        table.erase(sequence);
+        group_.aborted(id_, sequence);
+    }
+
     // Adds a message whose write takes some time.
     void write(Nanoseconds time) {
-        const qc_message message = append(time > 0);
-        group_.push(id_, message, time > 0);
-        if (time > 0) world_.schedule.after(time, [this, message] { commit(message.sequence); });
+        if (time == 0) return push_committed(1);
+        world_.schedule.after(time, [this, sequence = begin_write()] { commit(sequence); });
+    }
+
+    // The same, for a message whose bytes the queue's tracker has granted.
+    void write_reserved(Nanoseconds time) {
+        queuecore::Reservation bytes = usage().adopt(messages_.bytes);
+        const Row& row = append(time > 0);
+        const bool is_kept = push_reserved(row, bytes);
+        if (time == 0) return;
+        bytes.detach();
+        world_.schedule.after(time, [this, row, is_kept] {
+            commit(row.sequence);
+            if (!is_kept) usage().decrease(row.bytes);
+        });
     }
 
     void push_if_reserved() {
@@ -125,27 +83,7 @@ class BasicQueue : public queuecore::Store {
     }
 
     void push_committed(std::uint64_t count) {
-        for (std::uint64_t i = 0; i < count; ++i) group_.push(id_, append(false));
-    }
-
-    void resize_stored(std::uint64_t sequence, std::uint32_t bytes) { rows_.at(row_from(sequence)).bytes = bytes; }
-
-    void expire_oldest(std::uint64_t count) {
-        for (std::uint64_t i = 0; i < count; ++i) {
-            rows_[i].is_deleted = true;
-            std::ignore = group_.remove_message(id_, rows_[i].sequence);
-        }
-    }
-
-    // Keeps the rows of delivered messages. No write may be uncommitted.
-    void purge() {
-        for (std::size_t at = next_row_; at < rows_.size(); ++at) rows_[at].is_deleted = true;
-        group_.clear(id_);
-    }
-
-    void remove() {
-        is_removed_ = true;
-        group_.remove_queue(id_);
+        for (std::uint64_t i = 0; i < count; ++i) push(append(false));
     }
 
     // Starts a producer with random pauses.
@@ -162,15 +100,60 @@ class BasicQueue : public queuecore::Store {
 
     // Starts a producer that is faster than the disk, and that only `admit` slows down.
     void flood() {
-        constexpr std::uint64_t disk_bytes_per_second = 100 * MiB;
         when_admitted([this] {
             const Nanoseconds now = world_.schedule.now();
             Nanoseconds& end = world_.disk.flooded_until;
-            end = std::max(end, now) + messages_.bytes * second / disk_bytes_per_second;
+            end = std::max(end, now) + messages_.bytes * second / world_.disk.bytes_per_second;
             write_reserved(end - now);
             flood();
         });
     }
+
+    // ---- Operators
+
+    void expire(Sequence sequence) {
+        table.erase(sequence);
+        free_body(group_.remove_message(id_, sequence));
+    }
+
+    void expire_oldest(Count count) {
+        for (; count > 0; --count) expire(table.oldest());
+    }
+
+    // Fails every read that reaches one of these messages. Only a read of one message can tell which it is. The broker then
+    // removes that, and pulls again if `pulls_at_once`, instead of waiting for next_ready.
+    void corrupt(Sequence first_corrupt, Sequence last_corrupt, bool pulls_at_once) {
+        before_read = [=, this](Sequence first, std::size_t max_messages) {
+            first = std::max(first, table.next());
+            if (first + max_messages > first_corrupt && first <= last_corrupt) throw StoreError{max_messages == 1 ? first : 0};
+        };
+        remove_corrupt_ = [=, this](Sequence sequence) {
+            expire(sequence);
+            if (pulls_at_once) world_.schedule.after(100 * microsecond, [this] { dispatch(); });
+        };
+    }
+
+    // Keeps the messages in flight. No write may be uncommitted.
+    void purge() {
+        while (table.has_deliverable()) table.erase(table.next());
+        group_.clear(id_);
+    }
+
+    // The result of a read in progress will be ignored.
+    void remove() {
+        group_.requeue_all(id_); // so that the group discards the bodies in flight too
+        group_.remove_queue(std::exchange(id_, 0));
+    }
+
+    // Follows the recipe for a seek or a failover. The consumer and the uncommitted writes are lost.
+    void recreate(Sequence first) {
+        remove();
+        table.rewind(first);
+        disconnect();
+        open();
+    }
+
+    // ---- Consumers
 
     // Attaches a consumer, which gets the sequence of each message.
     void attach(std::size_t credit, std::function<void(std::uint64_t)> consumer) {
@@ -184,11 +167,11 @@ class BasicQueue : public queuecore::Store {
         attach(prefetch, [this, work, rejections_per_1000](std::uint64_t sequence) {
             busy_until_ = std::max(busy_until_, world_.schedule.now() + network_delay) + work;
             const bool rejects = rejections_per_1000 > 0 && world_.dice.below(1'000) < rejections_per_1000;
-            world_.schedule.at(busy_until_ + network_delay, [this, sequence, rejects] {
+            world_.schedule.at(busy_until_ + network_delay, [this, sequence, rejects, connection = connection_] {
+                if (connection != connection_) return;
                 if (rejects) reject(sequence);
                 else acknowledge(sequence);
-                credit_ += 1;
-                dispatch();
+                grant(1);
             });
         });
     }
@@ -198,8 +181,8 @@ class BasicQueue : public queuecore::Store {
 
     // Attaches a consumer that waits for a whole batch, works on it for about `work`, and acknowledges it.
     void consume_batches(std::size_t prefetch, std::size_t batch, Nanoseconds work) {
-        attach(prefetch - in_flight_, [this, batch, work](std::uint64_t sequence) {
-            if ((dispatcher ? row_from(sequence) + 1 : next_row_) % batch != 0) return;
+        attach(prefetch - table.in_flight(), [this, batch, work](std::uint64_t sequence) {
+            if ((table.index_of(sequence) + 1) % batch != 0) return;
             busy_until_ = std::max(busy_until_, world_.schedule.now()) + world_.about(work);
             world_.schedule.at(busy_until_, [this, batch] { acknowledge_oldest(batch); });
         });
@@ -209,41 +192,38 @@ class BasicQueue : public queuecore::Store {
     // `work`, and rejects a percentage of them.
     void compete(std::size_t hung_credit, std::size_t prefetch, Nanoseconds work, Count reject_percent = 0) {
         attach(hung_credit + prefetch, [this, hung_credit, work, reject_percent](std::uint64_t sequence) {
-            if (row_from(sequence) < hung_credit) return;
+            if (table.index_of(sequence) < hung_credit) return;
             world_.schedule.after(work, [this, sequence, reject_percent] {
                 if (world_.dice.chance(reject_percent)) reject(sequence);
                 else acknowledge(sequence);
-                credit_ += 1;
-                dispatch();
+                grant(1);
             });
         });
     }
 
     // Acknowledges up to so many messages of a consumer that keeps their order, and lets it pull again.
     void acknowledge_oldest(std::size_t count) {
-        for (; count > 0 && in_flight_ > 0; --count) {
-            acknowledge(rows_[next_row_ - in_flight_].sequence);
+        for (; count > 0 && table.in_flight() > 0; --count) {
+            acknowledge(table.rows()[table.passed() - table.in_flight()].sequence);
             credit_ += 1;
         }
         dispatch();
     }
 
-    // Returns the number of whole pages in the delivered messages from before the restart. No pager can do with fewer reads.
-    Count least_reads(std::size_t page_messages, Bytes page_bytes) const {
-        Count reads = 0;
-        const std::size_t end = std::min<std::size_t>(next_row_, stored_);
-        for (std::size_t at = 0; at < end; ++reads) {
-            Page page(page_messages, page_bytes);
-            while (at < end && page.add({rows_[at].sequence, 0, rows_[at].bytes, 0})) ++at;
-        }
-        return reads;
-    }
-
-    Bytes in_flight_bytes() const { return in_flight_ * messages_.bytes; }
+    Bytes in_flight_bytes() const { return table.in_flight() * messages_.bytes; }
 
     // Attaches a consumer that never acknowledges.
     void stall(std::size_t credit) {
         attach(credit, [](std::uint64_t /*sequence*/) {});
+    }
+
+    // Takes all messages of a synchronous store at once, and acknowledges all but one in every `distance`.
+    void leave_ack_holes(Count distance) {
+        for (Count delivered = UINT64_MAX; std::exchange(delivered, counts.delivered) != counts.delivered;) {
+            attach(100, [this, distance](Sequence sequence) {
+                if (sequence % distance != 1) acknowledge(sequence);
+            });
+        }
     }
 
     void poll(std::size_t credit) {
@@ -258,8 +238,10 @@ class BasicQueue : public queuecore::Store {
         for (std::size_t i = 0; i < count; ++i) CHECK(group_.put_back(id_, messages[i].sequence));
     }
 
+    // The consumer disconnects, and its messages are requeued.
     void detach() {
-        credit_ = 0;
+        table.requeue_all();
+        disconnect();
         group_.consumers_left(id_);
     }
 
@@ -271,19 +253,33 @@ class BasicQueue : public queuecore::Store {
         }
     }
 
-    void acknowledge(std::uint64_t sequence) {
-        CHECK(group_.ack(id_, sequence));
+    void release_body(Sequence sequence) { group_.release_body(id_, sequence); }
+
+    // The message may have expired in flight.
+    void acknowledge(Sequence sequence) {
+        const queuecore::Acknowledged body = group_.ack(id_, sequence);
+        CHECK_EQUAL(body.has_value(), table.at(sequence).is_in_flight);
+        free_body(*body);
         if (dispatcher) dispatcher->settle(sequence);
-        rows_[row_from(sequence)].is_deleted = true;
-        in_flight_ -= 1;
+        table.erase(sequence);
         counts.acknowledged += 1;
     }
 
-    void reject(std::uint64_t sequence) {
+    void reject(Sequence sequence) {
         CHECK(group_.requeue(id_, sequence));
         if (dispatcher) dispatcher->settle(sequence);
-        rejected_.insert(sequence);
-        in_flight_ -= 1;
+        table.requeue(sequence);
+    }
+
+    void put_back(Sequence sequence) {
+        CHECK(group_.put_back(id_, sequence));
+        table.requeue(sequence);
+    }
+
+    // Gives the consumer more credit, and pulls.
+    void grant(std::size_t credit) {
+        credit_ += credit;
+        dispatch();
     }
 
     // The number of further messages that the consumer's prefetch allows.
@@ -295,63 +291,84 @@ class BasicQueue : public queuecore::Store {
         const std::size_t count = pull(messages, credit_);
         note_deliveries(count);
         for (std::size_t i = 0; i < count; ++i) {
-            CHECK_EQUAL(messages[i].sequence, take_next_sequence());
+            table.deliver(messages[i].sequence, messages[i].redeliveries);
             if (world_.reports_sent || world_.releases_manually) send(messages[i].sequence);
             consumer_(messages[i].sequence);
         }
     }
 
-    Counts counts;
-    Nanoseconds reads_fail_after = 0; // 0: they succeed
-    std::uint64_t first_unreadable = UINT64_MAX;
-    Connections* connections = nullptr; // without them, any number of reads run at once
+    // The time for which the consumer has been waiting for a message that it could get.
+    Nanoseconds current_wait() const { return waiting_since_ ? world_.schedule.now() - *waiting_since_ : 0; }
+
     std::size_t max_per_pull = SIZE_MAX;
     std::unique_ptr<Dispatcher> dispatcher;
-    bool answers_at_once = false; // whatever the disk's read time
 
   private:
     static constexpr std::size_t max_credit = 1000;
 
-    struct Row {
-        std::uint64_t sequence;
-        std::uint32_t bytes;
-        bool is_uncommitted;
-        bool is_deleted;
-    };
-
-    // Returns the message that has to be delivered next.
-    std::uint64_t take_next_sequence() {
-        if (!rejected_.empty()) return rejected_.extract(rejected_.begin()).value();
-        while (rows_.at(next_row_).is_deleted) ++next_row_;
-        CHECK(!rows_[next_row_].is_uncommitted);
-        return rows_[next_row_++].sequence;
+    void open() {
+        id_ = group_.add_queue(*this, world_.queue_options);
+        group_.open(id_, table.oldest(), table.depth() > 0 ? table.last() : 0);
+        if (world_.reads_ahead) set_read_ahead(true);
     }
 
-    // It may have been deleted.
-    std::uint64_t next_sequence() const { return rejected_.empty() ? (next_row_ + 1) * messages_.sequence_step : *rejected_.begin(); }
+    void finish_read(const std::optional<std::vector<qc_message>>& page) override {
+        if (page) group_.fetched(id_, page->data(), page->size());
+        else group_.fetch_failed(id_);
+    }
+
+    void push(const Row& row) {
+        create_body(row.bytes);
+        if (!group_.push(id_, message_of(row), row.is_uncommitted)) free_body(row.bytes);
+    }
+
+    // Returns whether the group has taken the body and the reservation.
+    bool push_reserved(const Row& row, queuecore::Reservation& bytes) {
+        create_body(row.bytes);
+        const bool is_kept = group_.push_reserved(id_, message_of(row), bytes, row.is_uncommitted);
+        if (!is_kept) free_body(row.bytes);
+        return is_kept;
+    }
 
     std::size_t pull(qc_message* out, std::size_t credit) {
+        std::size_t count = 0;
         try {
-            return group_.pull(id_, out, std::min({credit, max_per_pull, max_credit}));
+            count = group_.pull(id_, out, std::min({credit, max_per_pull, max_credit}));
+        } catch (const StoreError& error) {
+            if (error.corrupt != 0) remove_corrupt_(error.corrupt);
         } catch (const queuecore::Error& error) {
             if (error.status() != QC_ERR_STORE || !has_failed_read_) throw;
-            return 0;
         }
+        if (count > 0 || credit == 0 || !table.has_deliverable()) end_wait();
+        else if (!waiting_since_) waiting_since_ = world_.schedule.now();
+        return count;
+    }
+
+    void end_wait() {
+        counts.longest_wait = std::max(counts.longest_wait, current_wait());
+        waiting_since_.reset();
+    }
+
+    void disconnect() {
+        end_wait();
+        credit_ = 0;
+        busy_until_ = 0;
+        connection_ += 1;
     }
 
     void note_deliveries(std::size_t count) {
         credit_ -= count;
-        in_flight_ += count;
         counts.delivered += count;
+        all_deliveries += count;
     }
 
     void dispatch_to_socket() {
-        if (!dispatcher->may_start_pull(next_sequence())) return;
+        if (!dispatcher->may_start_pull(table.next())) return;
         qc_message messages[max_credit];
-        const std::size_t count = pull(messages, std::min(credit_, dispatcher->credit(next_sequence())));
+        const std::size_t count = pull(messages, std::min(credit_, dispatcher->credit(table.next())));
         std::size_t taken = 0;
         for (; taken < count && dispatcher->credit(messages[taken].sequence) > 0; ++taken) {
-            CHECK_EQUAL(messages[taken].sequence, take_next_sequence());
+            table.deliver(messages[taken].sequence, messages[taken].redeliveries);
             dispatcher->send(messages[taken], [this, sequence = messages[taken].sequence] { consumer_(sequence); });
         }
         note_deliveries(taken);
@@ -360,61 +377,6 @@ class BasicQueue : public queuecore::Store {
 
     void send(std::uint64_t sequence) {
         world_.schedule.after(world_.send_time, [this, sequence] { sent(id_, sequence); });
-    }
-
-    std::size_t fetch(std::uint64_t first, std::uint64_t last, std::size_t max_messages, std::uint64_t max_bytes,
-                      qc_message* out) override {
-        if (world_.disk.hides_errors) return 0;
-        if (reads_fail_after > 0) return fail_after(reads_fail_after);
-        if (first + max_messages > first_unreadable) return fail_after(world_.disk.read_time);
-        // Such a store stops at the end of each block of 32 messages.
-        const std::size_t rest_of_block = world_.disk.returns_short_pages ? 32 - row_from(first) % 32 : SIZE_MAX;
-        Page page(max_messages, max_bytes);
-        PageEnd end = PageEnd::no_more_rows;
-        for (std::size_t at = row_from(first); end == PageEnd::no_more_rows && at < rows_.size() && rows_[at].sequence <= last; ++at) {
-            const Row& row = rows_[at];
-            CHECK(!row.is_uncommitted);
-            if (!row.is_deleted && !page.add({row.sequence, 0, row.bytes, 0})) end = PageEnd::no_room;
-            if (page.messages.size() > rest_of_block) {
-                page.messages.pop_back();
-                end = PageEnd::stopped_early;
-            }
-        }
-        const Schedule::Event on_end = world_.on_read(id_, end);
-        counts.reads += 1;
-        counts.loaded += page.messages.size();
-        if (world_.disk.read_time == 0 || answers_at_once) return page.copy_to(out);
-        Nanoseconds time = world_.about(world_.disk.read_time);
-        for (const qc_message& row : page.messages) time += world_.disk.time_per_row + world_.disk.time_per_mib * row.size_bytes / MiB;
-        return start_read(time, [this, page] { group_.fetched(id_, page.messages.data(), page.messages.size()); }, on_end);
-    }
-
-    std::size_t start_read(Nanoseconds time, const Schedule::Event& finish, const Schedule::Event& on_end) {
-        if (connections != nullptr) time = connections->occupy(world_.schedule.now(), time);
-        world_.schedule.after(time, [this, finish, on_end] {
-            if (is_removed_) return;
-            finish();
-            on_end();
-        });
-        return QC_FETCH_STARTED;
-    }
-
-    void discard(const qc_message& /*message*/) noexcept override { counts.discarded += 1; }
-
-    std::size_t fail_after(Nanoseconds time) {
-        has_failed_read_ = true;
-        return start_read(time, [this] { group_.fetch_failed(id_); }, world_.on_read(id_, PageEnd::failed));
-    }
-
-    // The index of the first row from a sequence on.
-    std::size_t row_from(std::uint64_t sequence) const { return (sequence - 1) / messages_.sequence_step; }
-
-    qc_message append(bool is_uncommitted) {
-        const std::uint64_t halvings = messages_.has_mixed_sizes ? world_.dice.below(7) : 0;
-        const bool is_large = messages_.large_one_in > 0 && world_.dice.one_in(messages_.large_one_in);
-        const auto bytes = static_cast<std::uint32_t>(is_large ? 256 * KiB : messages_.bytes >> halvings);
-        rows_.push_back({(rows_.size() + 1) * messages_.sequence_step, bytes, is_uncommitted, false});
-        return {rows_.back().sequence, 0, bytes, 0};
     }
 
     Nanoseconds time_until_commit() const {
@@ -429,37 +391,13 @@ class BasicQueue : public queuecore::Store {
         });
     }
 
-    void write_reserved(Nanoseconds time) {
-        queuecore::Reservation bytes = usage().adopt(messages_.bytes);
-        const qc_message message = append(time > 0);
-        const bool is_kept = group_.push_reserved(id_, message, bytes, time > 0);
-        if (time == 0) return;
-        bytes.detach();
-        world_.schedule.after(time, [this, message, is_kept] {
-            commit(message.sequence);
-            if (!is_kept) usage().decrease(message.size_bytes);
-        });
-    }
-
-    void commit(std::uint64_t sequence) {
-        rows_[row_from(sequence)].is_uncommitted = false;
-        group_.committed(id_, sequence);
-    }
-
-    World& world_;
     Group& group_;
-    const Messages messages_;
-    const std::uint64_t stored_;
-    const qc_queue_id id_;
-    std::vector<Row> rows_;
-    std::size_t next_row_ = 0; // the first that was never delivered
-    std::set<std::uint64_t> rejected_;
+    std::function<void(Sequence)> remove_corrupt_;
     std::function<void(std::uint64_t)> consumer_;
     std::size_t credit_ = 0;
-    std::size_t in_flight_ = 0;
+    Count connection_ = 0; // tells the answers of a consumer from those of earlier ones
     Nanoseconds busy_until_ = 0;
-    bool has_failed_read_ = false;
-    bool is_removed_ = false;
+    std::optional<Nanoseconds> waiting_since_;
 };
 
 using Queue = BasicQueue<queuecore::Group>;

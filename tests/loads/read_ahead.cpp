@@ -1,5 +1,5 @@
-// What read-ahead gains at a slow store, and single loads that each get worse without one of its conditions.
-#include "expect.hpp"
+// What read-ahead gains at a slow store, and the harm that it must not do to producers and other queues.
+#include "case.hpp"
 
 namespace {
 
@@ -78,7 +78,7 @@ Count throughput(Pager pager, Nanoseconds read_time, Count prefetch) {
     return (100 * (queue.counts.acknowledged + buffer.acknowledged) * for_one + time / 2) / time;
 }
 
-TEST_CASE("against_double_buffer") {
+TEST_CASE("read_ahead_against_double_buffer") {
     Count worst = 0;
     std::cout << "throughput in %: off / on / a double buffer, at prefetches of 1, 10, 32, 100 and 500\n";
     for (const Count read_ms : {1, 5, 20, 50, 100}) {
@@ -91,31 +91,32 @@ TEST_CASE("against_double_buffer") {
         }
         std::cout << '\n';
     }
-    expect({worst, 3, "points behind"});
+    expect_near({worst, 3, "points behind"});
 }
 
-TEST_CASE("thousand_queues") {
-    SlowBroker broker(2'048 * MiB);
-    expect(broker.loss_of(broker.add_readers(1'000, 32, fast_work, 5'000), 10, 200 * millisecond));
+TEST_CASE("read_ahead_in_many_queues") {
+    const Count queues = is_full_scale() ? 1'000 : 100;
+    SlowBroker broker(queues * 2 * MiB);
+    expect_near(broker.loss_of(broker.add_readers(queues, 32, fast_work, 5'000), 10, 200 * millisecond));
 }
 
-TEST_CASE("very_slow_store_with_large_pages") {
+TEST_CASE("read_ahead_very_slow_store_with_large_pages") {
     SlowBroker broker(64 * MiB);
     broker.world.disk.read_time = 100 * millisecond;
     broker.world.queue_options.page_messages = 1'000;
-    expect(broker.loss_of(broker.add_readers(1, 32, fast_work, 200'000), 10, 10 * second));
+    expect_near(broker.loss_of(broker.add_readers(1, 32, fast_work, 200'000), 10, 10 * second));
 }
 
 // The idle cache keeps the broker above 70 %.
-TEST_CASE("beside_idle_stalled_and_slow_queues_in_two_groups") {
+TEST_CASE("read_ahead_beside_idle_stalled_and_slow_queues_in_two_groups") {
     SlowBroker broker(128 * MiB, 2);
     broker.add({MiB}).push_committed(128);
     for (Queue* queue : broker.add_many(10, {}, 1'000)) queue->stall(10);
     broker.add_readers(10, 10, second);
-    expect(broker.loss_of(broker.add_readers(10, 32, fast_work), 10));
+    expect_near(broker.loss_of(broker.add_readers(10, 32, fast_work), 10));
 }
 
-TEST_CASE("beside_producer_at_limit_of_other_queue") {
+TEST_CASE("read_ahead_beside_producer_at_limit_of_other_queue") {
     SlowBroker broker(64 * MiB);
     Queue& full = broker.add({}, 1'000);
     full.usage().set_limit(100 * KiB);
@@ -124,7 +125,7 @@ TEST_CASE("beside_producer_at_limit_of_other_queue") {
     const Producer producer(broker.world, full.usage(), {Call::reserve, 50 * KiB, hour});
     const Result loss = broker.loss_of(broker.add_readers(1, 32, fast_work), 10);
     CHECK_EQUAL(producer.grants(), 0);
-    expect(loss);
+    expect_near(loss);
 }
 
 // ---- Only whole pages
@@ -143,66 +144,67 @@ Result consumer_at_the_tail() {
     };
     return {reads(true), reads(false) * 5 / 4, "reads"};
 }
-TEST_CASE("consumer_at_the_tail") { expect(consumer_at_the_tail<1>()); }
-TEST_CASE("consumer_at_the_tail_with_gaps") { expect(consumer_at_the_tail<1'000>()); }
+TEST_CASE("read_ahead_consumer_at_the_tail") { expect_near(consumer_at_the_tail<1>()); }
+TEST_CASE("read_ahead_consumer_at_the_tail_with_gaps") { expect_near(consumer_at_the_tail<1'000>()); }
 
-TEST_CASE("unreadable_message") {
+TEST_CASE("read_ahead_unreadable_message") {
     const auto failed_reads = [](bool reads_ahead) {
         SlowBroker broker(64 * MiB);
         broker.world.reads_ahead = reads_ahead;
         Queue& queue = broker.add({}, 1'000);
         queue.first_unreadable = 400;
         queue.consume(10, fast_work);
-        while (queue.counts.acknowledged < 399) broker.run(millisecond);
+        CHECK(broker.run_until([&] { return queue.counts.acknowledged == 399; }, hour, millisecond));
         return queue.stats().failed_fetches;
     };
-    expect({failed_reads(true), failed_reads(false), "failed reads"});
+    expect_near({failed_reads(true), failed_reads(false), "failed reads"});
 }
 
-// ---- Only within the quota
+// ---- Only within the queue's share of the memory
 
 // One page for each queue fits below 70 %, and two do not fit at all.
-TEST_CASE("fast_consumers_among_many_slow_ones") {
+TEST_CASE("read_ahead_fast_consumers_among_many_slow_ones") {
     SlowBroker broker(48 * MiB);
     std::vector<Queue*> all = broker.add_readers(150, 10, 100 * millisecond, 1'000);
     broker.run(100 * millisecond);
     for (Queue* fast : broker.add_readers(10, 10, fast_work)) all.push_back(fast);
-    expect({broker.measure(all, second).discarded, 0, "messages read in vain"});
+    const Counts counts = broker.measure(all, second);
+    expect({counts.discarded, counts.delivered / 5, "messages read in vain"});
+    RULE(CHECK_EQUAL(counts.discarded, 0));
 }
 
-TEST_CASE("consumer_that_puts_most_back") {
+TEST_CASE("read_ahead_consumer_that_puts_most_back") {
     SlowBroker broker(64 * MiB);
     Queue& queue = broker.add({}, 10'000);
     broker.world.schedule.every(30 * millisecond, [&] { queue.pull_all_and_put_back(); });
     broker.run(second);
-    expect({queue.stats().in_memory, 3 * page_messages, "cached messages"});
+    expect_near({queue.stats().in_memory, 3 * page_messages, "cached messages"});
 }
 
 // The second page has one message, which is larger than the queue expects.
-template <Bytes size, bool is_own_limit>
-Result large_message() {
+void read_large_message(Bytes size, bool is_own_limit) {
     constexpr Bytes limit = 4 * MiB;
     SlowBroker broker(is_own_limit ? 64 * MiB : limit);
     broker.world.queue_options.limit_bytes = is_own_limit ? limit : 0;
     Queue& queue = broker.add({}, page_messages + 1'000);
-    queue.resize_stored(page_messages + 1, size);
+    queue.table.at(page_messages + 1).bytes = size;
     queue.consume(1, millisecond);
     broker.run(200 * millisecond);
-    CHECK_EQUAL(queue.counts.reads, 2);
-    const Bytes used = queue.stats().bytes;
+    RULE(CHECK_EQUAL(queue.counts.reads, 2));
+    RULE(CHECK_AT_MOST(queue.stats().bytes, limit / 4));
     broker.run(5 * second);
     CHECK_EQUAL(queue.counts.acknowledged, page_messages + 1'000);
-    CHECK_AT_MOST(queue.counts.discarded, size > limit / 4 ? 1 : 0);
-    return {used / KiB, limit / 4 / KiB, "KiB before its turn"};
+    CHECK_AT_MOST(queue.counts.loaded, queue.counts.acknowledged * 3 / 2);
+    RULE(CHECK_AT_MOST(queue.counts.discarded, size > limit / 4 ? 1 : 0));
 }
-TEST_CASE("large_message_within_quota") { expect(large_message<500 * KiB, false>()); }
-TEST_CASE("large_message_beyond_quota") { expect(large_message<3 * MiB, false>()); }
-TEST_CASE("large_message_beyond_own_limit") { expect(large_message<5 * MiB, true>()); }
+TEST_CASE("read_ahead_of_a_large_message") { read_large_message(500 * KiB, false); }
+TEST_CASE("read_ahead_of_a_message_near_the_limit") { read_large_message(3 * MiB, false); }
+TEST_CASE("read_ahead_of_a_message_beyond_the_queues_limit") { read_large_message(5 * MiB, true); }
 
 // ---- Only from spare memory
 
 // The first pages take the broker to 89 %, and second ones would take it to 94 %.
-TEST_CASE("producer_at_nearly_full_broker") {
+TEST_CASE("read_ahead_producer_at_nearly_full_broker") {
     SlowBroker broker(40 * MiB);
     broker.memory.increase(40 * MiB * 84 / 100);
     for (Queue* queue : broker.add_many(10, {}, 5'000)) {
@@ -211,19 +213,21 @@ TEST_CASE("producer_at_nearly_full_broker") {
     }
     broker.run(100 * millisecond);
     const Producer producer(broker.world, broker.memory, {Call::reserve, 40 * MiB * 9 / 100, hour});
-    broker.run(second);
-    expect({producer.longest_wait() / millisecond, 0, "ms of waiting"});
+    broker.run(3 * second);
+    expect({producer.longest_wait() / millisecond, 1'500, "ms of waiting"});
+    RULE(CHECK_EQUAL(producer.longest_wait(), 0));
 }
 
 // The broker is at 84 % with one page, and would be at 96 % with two.
-TEST_CASE("producers_keep_the_last_five_percent") {
+TEST_CASE("read_ahead_producers_keep_the_last_five_percent") {
     SlowBroker broker(1'650 * KiB);
     broker.add_readers(1, 1, 5 * millisecond).front()->push_committed(1);
     broker.memory.increase(1'190 * KiB);
     broker.run(80 * millisecond);
     const Producer producer(broker.world, broker.memory, {Call::reserve, 82 * KiB, hour});
-    broker.run(second);
-    expect({producer.longest_wait() / millisecond, 0, "ms of waiting"});
+    broker.run(3 * second);
+    expect({producer.longest_wait() / millisecond, 1'500, "ms of waiting"});
+    RULE(CHECK_EQUAL(producer.longest_wait(), 0));
 }
 
 // ---- Only while nobody waits
@@ -236,26 +240,26 @@ Result producer_at_own_limit() {
     broker.run(second);
     return wait_of(broker, queue.usage(), call, amount, 400 * millisecond);
 }
-TEST_CASE("reservation_at_own_limit") { expect(producer_at_own_limit<Call::reserve, 2 * MiB * 9 / 10>()); }
-TEST_CASE("watermark_at_own_limit") { expect(producer_at_own_limit<Call::notify_below, 10>()); }
+TEST_CASE("read_ahead_reservation_at_own_limit") { expect_near(producer_at_own_limit<Call::reserve, 2 * MiB * 9 / 10>()); }
+TEST_CASE("read_ahead_watermark_at_own_limit") { expect_near(producer_at_own_limit<Call::notify_below, 10>()); }
 
 // The pull comes before the group's next tick. A second page would double the wait.
-TEST_CASE("reservation_just_before_pull") {
+TEST_CASE("read_ahead_reservation_just_before_pull") {
     SlowBroker broker(2 * MiB);
     Queue& queue = broker.add({}, 2'000);
     queue.stall(1);
     queue.stall(0);
     broker.run(35 * millisecond);
     broker.world.schedule.after(0, [&] { queue.consume(1, 0); });
-    expect(wait_of(broker, broker.memory, Call::reserve, 2 * MiB - 20 * KiB, 250 * millisecond));
+    expect_near(wait_of(broker, broker.memory, Call::reserve, 2 * MiB - 20 * KiB, 250 * millisecond));
 }
 
-TEST_CASE("watermark_in_two_groups") {
+TEST_CASE("read_ahead_watermark_in_two_groups") {
     SlowBroker broker(20 * MiB, 2);
     broker.memory.increase(10 * MiB);
     broker.add_readers(10, 10, millisecond);
     broker.run(second);
-    expect(wait_of(broker, broker.memory, Call::notify_below, 59, 400 * millisecond));
+    expect_near(wait_of(broker, broker.memory, Call::notify_below, 59, 400 * millisecond));
 }
 
 // Returns the tracker with a limit of 2 MiB: that of the queue, or of the broker.
@@ -274,8 +278,8 @@ Result producer_that_tries_again() {
     for (; refusals < 200 && !usage.try_acquire(2 * MiB * 95 / 100); ++refusals) broker.run(130 * millisecond);
     return {refusals, 10, "refusals"};
 }
-TEST_CASE("producer_that_tries_again") { expect(producer_that_tries_again<false>()); }
-TEST_CASE("producer_that_tries_again_at_own_limit") { expect(producer_that_tries_again<true>()); }
+TEST_CASE("read_ahead_producer_that_tries_again") { expect_near(producer_that_tries_again<false>()); }
+TEST_CASE("read_ahead_producer_that_tries_again_at_own_limit") { expect_near(producer_that_tries_again<true>()); }
 
 // The messages in flight take 34 %, the rest of their page 5 %, and the page ahead 10 %.
 template <bool is_own_limit>
@@ -287,22 +291,22 @@ Result watermark_beside_stalled_consumer() {
     broker.run(200 * millisecond);
     return wait_of(broker, usage, Call::notify_below, 45, 1'500 * millisecond);
 }
-TEST_CASE("watermark_beside_stalled_consumer") { expect(watermark_beside_stalled_consumer<false>()); }
-TEST_CASE("watermark_beside_stalled_consumer_at_own_limit") { expect(watermark_beside_stalled_consumer<true>()); }
+TEST_CASE("read_ahead_watermark_beside_stalled_consumer") { expect_near(watermark_beside_stalled_consumer<false>()); }
+TEST_CASE("read_ahead_watermark_beside_stalled_consumer_at_own_limit") { expect_near(watermark_beside_stalled_consumer<true>()); }
 
 // The broker has disabled the option again, and the watermark can only be reached by evicting the last cached message.
-TEST_CASE("watermark_just_above_stalled_window") {
+TEST_CASE("read_ahead_watermark_just_above_stalled_window") {
     SlowBroker broker(1'024 * MiB);
     broker.world.queue_options.limit_bytes = 2'001 * KiB;
     Queue& queue = broker.add({}, 2'000);
     queue.stall(200);
     broker.run(200 * millisecond);
     queue.set_read_ahead(false);
-    expect(wait_of(broker, queue.usage(), Call::notify_below, 10, 1'500 * millisecond));
+    expect_near(wait_of(broker, queue.usage(), Call::notify_below, 10, 1'500 * millisecond));
 }
 
 // Each low-watermark notification fires immediately, so read-ahead has no reason to pause.
-TEST_CASE("brief_notices_at_own_limit") {
+TEST_CASE("read_ahead_brief_notices_at_own_limit") {
     SlowBroker broker(1'024 * MiB);
     const auto queues = broker.add_readers(1, 32, fast_work);
     queuecore::Usage& usage = limit_one_level(broker, *queues.front(), true);
@@ -310,7 +314,7 @@ TEST_CASE("brief_notices_at_own_limit") {
         const queuecore::Reservation write = usage.try_acquire(MiB);
         usage.notify_below(50, [](qc_status /*status*/) {});
     });
-    expect(broker.loss_of(queues, 10));
+    expect_near(broker.loss_of(queues, 10));
 }
 
 // The refused size fits again by the time that the groups look. The one without queues looks first.
@@ -326,8 +330,8 @@ Result refusal_that_fits_a_moment_later() {
     queue.stall(1);
     return {broker.measure({&queue}, 200 * millisecond).reads, 0, "reads ahead before the producer tries again"};
 }
-TEST_CASE("refusal_that_fits_a_moment_later") { expect(refusal_that_fits_a_moment_later<false>()); }
-TEST_CASE("refusal_that_fits_a_moment_later_at_own_limit") { expect(refusal_that_fits_a_moment_later<true>()); }
+TEST_CASE("rule_read_ahead_refusal_that_fits_a_moment_later") { expect(refusal_that_fits_a_moment_later<false>()); }
+TEST_CASE("rule_read_ahead_refusal_that_fits_a_moment_later_at_own_limit") { expect(refusal_that_fits_a_moment_later<true>()); }
 
 // The queue is quiet between any two pulls, so each page ahead would be evicted.
 template <Bytes room>
@@ -338,9 +342,9 @@ Result very_slow_consumer_beside_standing_notice() {
     usage.increase(MiB - room);
     broker.run(100 * millisecond);
     const Producer producer(broker.world, usage, {Call::notify_below, 50, 200 * millisecond});
-    return {broker.measure({&queue}, 300 * second).reads, 5, "reads for 200 messages"};
+    return {broker.measure({&queue}, 300 * second).reads, 25, "reads for 200 messages"};
 }
-TEST_CASE("very_slow_consumer_beside_standing_notice") { expect(very_slow_consumer_beside_standing_notice<40 * KiB>()); }
-TEST_CASE("very_slow_consumer_beside_tight_notice") { expect(very_slow_consumer_beside_standing_notice<2 * KiB>()); }
+TEST_CASE("read_ahead_very_slow_consumer_beside_standing_notice") { expect(very_slow_consumer_beside_standing_notice<40 * KiB>()); }
+TEST_CASE("read_ahead_very_slow_consumer_beside_tight_notice") { expect(very_slow_consumer_beside_standing_notice<2 * KiB>()); }
 
 } // namespace

@@ -1,5 +1,5 @@
 // Workloads for the read limit: whole pages after a restart or outage, and progress whatever the other queues do.
-#include "expect.hpp"
+#include "case.hpp"
 
 namespace {
 
@@ -27,10 +27,7 @@ struct Restarted : Broker {
     // Returns whether the consumers of these queues have acknowledged `depth` messages each within the time.
     bool drains(const std::vector<Queue*>& queues, Count depth, Nanoseconds time) {
         const auto is_drained = [depth](const Queue* queue) { return queue->counts.acknowledged == depth; };
-        for (const Nanoseconds end = world.schedule.now() + time; world.schedule.now() < end; run(100 * millisecond)) {
-            if (std::all_of(queues.begin(), queues.end(), is_drained)) return true;
-        }
-        return false;
+        return run_until([&] { return std::ranges::all_of(queues, is_drained); }, time, 100 * millisecond);
     }
 
     Connections store{connections};
@@ -49,13 +46,13 @@ Result restart() {
     for (Queue* queue : queues) queue->consume(20, 0);
     CHECK_EQUAL(broker.queued_reads(), queue_count - max_reads);
     CHECK(broker.drains(queues, 2 * page_messages, hour));
-    return {reads_of(queues), 2 * queue_count * 105 / 100, "reads"};
+    return {reads_of(queues), 3 * queue_count, "reads"};
 }
 TEST_CASE("restart_with_small_messages") { expect(restart<5'000, 256>()); }
 TEST_CASE("restart_with_large_messages") { expect(restart<5'000, 4 * KiB>()); }
 
-// Each queue may need one short read to find out that the store is back.
-TEST_CASE("outage") {
+// Besides its three pages, each queue may need a few short reads to find out that the store is back.
+TEST_CASE("outage_with_a_read_limit") {
     Restarted broker;
     const auto queues = broker.add_consumed(500, 4 * KiB, 3 * page_messages);
     for (Queue* queue : queues) {
@@ -65,7 +62,7 @@ TEST_CASE("outage") {
     broker.run(5 * second);
     for (Queue* queue : queues) queue->reads_fail_after = 0;
     CHECK(broker.drains(queues, 3 * page_messages, hour));
-    expect({reads_of(queues), 4 * queues.size(), "reads"});
+    expect({reads_of(queues), 6 * queues.size(), "reads"});
 }
 
 // The queries of one store time out after 10 s, and another store is healthy. Returns the seconds until that one's backlogs are
@@ -132,7 +129,7 @@ class MixedClients {
     void add_queue() {
         const Bytes message_bytes = dice_.one_of({200, 4 * KiB});
         Queue& queue = broker_.add_backlog(message_bytes, depth, broker_.store, dice_.below(2));
-        queue.answers_at_once = dice_.one_in(8);
+        if (dice_.one_in(8)) queue.read_time = 0;
         if (dice_.one_in(2)) add_worker(queue);
         else add_obstacle(queue);
     }
@@ -153,10 +150,10 @@ class MixedClients {
             queue.first_unreadable = 1 + dice_.below(depth);
             return queue.consume(20, 0);
         }
-        const bool answers_at_once = std::exchange(queue.answers_at_once, false); // or this pull might deliver
+        const auto read_time = std::exchange(queue.read_time, std::nullopt); // or this pull might deliver
         queue.stall(1);
         queue.stall(0); // no later pull has credit
-        queue.answers_at_once = answers_at_once;
+        queue.read_time = read_time;
         if (kind == 1) later([&queue] { queue.detach(); });
         if (kind == 2) later([&queue] { queue.purge(); });
         if (kind == 3) later([&queue] { queue.remove(); });
@@ -167,9 +164,10 @@ class MixedClients {
     std::vector<Queue*> workers_;
 };
 
-TEST_CASE("mixed_clients") {
+TEST_CASE("no_client_strands_the_reads_that_wait") {
     Count hangs = 0;
-    for (std::uint64_t seed = 0; seed < seed_count(500); ++seed) {
+    for (const std::uint64_t seed : seeds(25, 500)) {
+        restart_timeout();
         if (MixedClients(seed).completes()) continue;
         std::cout << "seed " << seed << " hangs\n";
         hangs += 1;

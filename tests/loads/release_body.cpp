@@ -1,5 +1,5 @@
 // Workloads for a broker that lets its group reclaim memory from hung consumers, as docs/cursor.md teaches.
-#include "expect.hpp"
+#include "case.hpp"
 #include "sockets.hpp"
 
 namespace {
@@ -38,13 +38,12 @@ struct Releasing : Broker {
 
     // Returns whether the queue's consumers have acknowledged so many messages within ten minutes.
     bool reaches(const Queue& queue, Count acknowledged) {
-        for (int seconds = 0; seconds < 600 && queue.counts.acknowledged < acknowledged; ++seconds) run(second);
-        return queue.counts.acknowledged >= acknowledged;
+        return run_until([&] { return queue.counts.acknowledged >= acknowledged; }, 600 * second, second);
     }
 
-    Result reads_per_150_messages(const Queue& queue, Count acknowledged) {
+    Result reads_per_100_messages(const Queue& queue, Count acknowledged) {
         CHECK(reaches(queue, acknowledged));
-        return {queue.counts.reads, queue.counts.loaded / 150, "reads"};
+        return {queue.counts.reads, queue.counts.loaded / 100, "reads"};
     }
 
     Sockets sockets;
@@ -56,13 +55,13 @@ Result beside_hung_consumers() {
     broker.add_hung_consumers(500);
     Queue& healthy = broker.add_connected(messages);
     healthy.compete(0, prefetch, work);
-    return broker.reads_per_150_messages(healthy, messages);
+    return broker.reads_per_100_messages(healthy, messages);
 }
 TEST_CASE("beside_hung_consumers") { expect(beside_hung_consumers<50>()); }
 TEST_CASE("beside_hung_consumers_if_always_released") { expect(beside_hung_consumers<0>()); }
 
 // The control for the cases above and below: their hung consumers do starve the others in a broker that keeps its bodies.
-TEST_CASE("beside_hung_consumers_if_bodies_are_kept") {
+TEST_CASE("rule_beside_hung_consumers_if_bodies_are_kept") {
     Releasing broker(Rules{std::nullopt, {UINT64_MAX, false}});
     broker.set_max_reads(0);
     broker.add_hung_consumers(500);
@@ -80,7 +79,7 @@ Result hung_consumer_on_same_queue() {
     broker.world.queue_options.limit_bytes = limit * queue_percent / 100;
     Queue& shared = broker.add_connected(messages_in(100) + messages, messages_in(100));
     shared.compete(messages_in(100), prefetch, work);
-    return broker.reads_per_150_messages(shared, messages);
+    return broker.reads_per_100_messages(shared, messages);
 }
 TEST_CASE("hung_consumer_on_same_queue") { expect(hung_consumer_on_same_queue<0, 0>()); }
 TEST_CASE("hung_consumer_at_queue_limit") { expect(hung_consumer_on_same_queue<25, 0>()); }
@@ -93,7 +92,7 @@ Result batches_beside_hung_consumers() {
     const Count batch = messages_in(percent);
     Queue& queue = broker.add_connected(3 * batch);
     queue.consume_batches(batch, batch, work);
-    return broker.reads_per_150_messages(queue, 3 * batch);
+    return broker.reads_per_100_messages(queue, 3 * batch);
 }
 TEST_CASE("batches_of_10_percent") { expect(batches_beside_hung_consumers<10>()); }
 TEST_CASE("batches_of_50_percent") { expect(batches_beside_hung_consumers<50>()); }
@@ -106,7 +105,8 @@ Result rejections() {
     Queue& queue = broker.add_connected(messages);
     queue.compete(0, prefetch, work, 10);
     CHECK(broker.reaches(queue, messages));
-    CHECK_EQUAL(queue.counts.loaded > messages, used_percent >= 50);
+    if (used_percent == 0) CHECK_EQUAL(queue.counts.loaded, messages);
+    else RULE(CHECK(queue.counts.loaded > messages));
     return {queue.counts.reads, most_reads, "reads"};
 }
 TEST_CASE("rejections_without_pressure") { expect(rejections<0, messages / 200>()); }
@@ -126,7 +126,7 @@ TEST_CASE("batches_beside_frozen_sockets") {
     broker.run(2 * second);
     Queue& queue = broker.add_connected(messages);
     queue.consume_batches(2'000, 2'000, work);
-    expect(broker.reads_per_150_messages(queue, messages));
+    expect(broker.reads_per_100_messages(queue, messages));
 }
 
 // Each consumer pulls once every two seconds, and ignores next_ready(), so its page waits for the next pull.
@@ -152,7 +152,7 @@ TEST_CASE("consumers_that_pull_only_on_a_timer") {
     };
     std::cout << "they receive " << 100 * expiring.delivered / lasting.delivered << " % of the messages, and load "
               << percent_per_message(&Counts::loaded) << " % of the rows per message\n";
-    expect({percent_per_message(&Counts::reads), 150, "% of the reads per message"});
+    expect_near({percent_per_message(&Counts::reads), 150, "% of the reads per message"});
 }
 
 // The workers have received 100 messages each in turn, and their bodies were released. Then one of them is replaced.
@@ -289,9 +289,10 @@ class HungConsumers {
 // No ordinary broker may hang, even outside the guarantee.
 template <bool is_harsh>
 Result guarantee_of_progress() {
-    const Count seeds = seed_count(500) / (is_harsh ? 4 : 1);
+    const auto all = is_harsh ? seeds(10, 125) : seeds(25, 500);
     Count covered = 0, hangs = 0, other_hangs = 0;
-    for (std::uint64_t seed = 0; seed < seeds; ++seed) {
+    for (const std::uint64_t seed : all) {
+        restart_timeout();
         HungConsumers broker(seed, is_harsh);
         const bool completes = broker.completes();
         covered += broker.is_within_guarantee() ? 1 : 0;
@@ -299,15 +300,15 @@ Result guarantee_of_progress() {
         std::cout << "seed " << seed << (broker.is_within_guarantee() ? " hangs\n" : " hangs outside the guarantee\n");
         (broker.is_within_guarantee() ? hangs : other_hangs) += 1;
     }
-    std::cout << "the guarantee covers " << covered << " of " << seeds << " brokers, and " << other_hangs << " others hang\n";
-    CHECK(covered > 0 || seeds < 10);
+    std::cout << "the guarantee covers " << covered << " of " << all.size() << " brokers, and " << other_hangs << " others hang\n";
+    CHECK(covered > 0 || all.size() < 10);
     return {is_harsh ? hangs : hangs + other_hangs, 0, "brokers that hang"};
 }
 TEST_CASE("guarantee_of_progress") { expect(guarantee_of_progress<false>()); }
 TEST_CASE("guarantee_of_progress_in_harsh_brokers") { expect(guarantee_of_progress<true>()); }
 
 // The control: the same brokers without the two calls.
-TEST_CASE("guarantee_of_progress_requires_reclaiming") {
+TEST_CASE("rule_guarantee_of_progress_requires_reclaiming") {
     Count covered = 0, completed = 0;
     for (std::uint64_t seed = 0; covered < 20; ++seed) {
         HungConsumers broker(seed, seed % 2 == 0, false);

@@ -2,7 +2,6 @@
 #ifndef QUEUECORE_TESTS_LOADS_SHRINKING_WINDOWS_HPP
 #define QUEUECORE_TESTS_LOADS_SHRINKING_WINDOWS_HPP
 
-#include "../harness/runs.hpp"
 #include "broker.hpp"
 
 namespace shrinking_windows {
@@ -45,7 +44,7 @@ struct Load {
 
 // A large reservation times out, consumers stall at that moment, and producers then keep the broker full. Another
 // queue's batches of 1 % of the limit must still complete.
-inline void run_stall(std::uint64_t seed) {
+inline Outcome play_stall(std::uint64_t seed) {
     Dice dice(seed);
     const Load load(dice);
     const Count stalled = dice.one_of({1, 2, 3, 4, 8});
@@ -78,18 +77,16 @@ inline void run_stall(std::uint64_t seed) {
     batches.consume_batches(batch, batch, 2 * load.setup.tick);
     broker.run(300 * load.setup.tick);
 
-    print_run(seed, {{"batch_hangs", broker.measure({&batches}, 200 * load.setup.tick).acknowledged == 0},
-                     {"stalled", stalled},
-                     {"windows", windows_percent},
-                     {"timeout_ticks", timeout_ticks},
-                     {"ticks_until_full", ticks_until_full},
-                     {"read_ms", load.read_time / millisecond},
-                     {"tenants", load.setup.tenants}});
+    const Counts counts = broker.measure({&batches}, 200 * load.setup.tick);
+    Outcome outcome = broker.outcome({&batches});
+    outcome.hangs = counts.acknowledged == 0;
+    outcome.note("batch hangs", outcome.hangs);
+    return outcome;
 }
 
 // A producer of large messages outruns the disk. Each completed write makes room for its next message, so it never
 // starves, and the consumers should keep reading large pages.
-inline void run_slow_disk(std::uint64_t seed) {
+inline Outcome play_slow_disk(std::uint64_t seed) {
     Dice dice(seed);
     const Load load(dice);
     const Count request_percent = dice.one_of({6, 10, 20});
@@ -119,20 +116,9 @@ inline void run_slow_disk(std::uint64_t seed) {
     CHECK(writes > 0);
     CHECK(requests < 500); // the producer has waited for most of the time
 
-    Counts sum;
-    for (const Queue* queue : consumers) {
-        sum.reads += queue->counts.reads;
-        sum.acknowledged += queue->counts.acknowledged;
-    }
-    print_run(seed, {{"reads", sum.reads},
-                     {"delivered", sum.acknowledged},
-                     {"writes", writes},
-                     {"request", request_percent},
-                     {"windows", windows_percent},
-                     {"consumers", consumers.size()},
-                     {"write_ticks", write_ticks},
-                     {"turnover_ticks", load.turnover_ticks},
-                     {"tenants", load.setup.tenants}});
+    Outcome outcome = broker.outcome(consumers);
+    outcome.note("short pages", outcome.counts.reads * 8 > outcome.counts.acknowledged);
+    return outcome;
 }
 
 } // namespace shrinking_windows

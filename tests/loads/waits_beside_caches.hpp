@@ -2,7 +2,6 @@
 #ifndef QUEUECORE_TESTS_LOADS_WAITS_BESIDE_CACHES_HPP
 #define QUEUECORE_TESTS_LOADS_WAITS_BESIDE_CACHES_HPP
 
-#include "../harness/runs.hpp"
 #include "broker.hpp"
 #include "producer.hpp"
 
@@ -12,7 +11,7 @@ constexpr Bytes limit = 64 * MiB;
 constexpr Nanoseconds max_wait = 5 * second;
 
 // Five times a second, a producer asks for bytes or waits for a watermark, beside slow consumers.
-inline void run_producer(std::uint64_t seed) {
+inline Outcome play_producer(std::uint64_t seed) {
     Dice dice(seed);
     const Call call = dice.pick({Call::reserve, Call::reserve, Call::admit, Call::notify_below, Call::notify_below});
     const Count percent = call == Call::notify_below ? dice.one_of({50, 60}) : dice.one_of({5, 30, 70});
@@ -29,23 +28,15 @@ inline void run_producer(std::uint64_t seed) {
 
     const std::uint64_t amount = call == Call::notify_below ? percent : limit * percent / 100;
     const Producer producer(broker.world, broker.memory, {call, amount, 200 * millisecond});
-    const Counts counts = broker.measure(busy, 10 * second);
-    print_run(seed, {{"fits", true},
-                     {"grants", producer.grants()},
-                     {"wait_ms", producer.longest_wait() / millisecond},
-                     {"max_wait_ms", max_wait / millisecond},
-                     {"reads", counts.reads},
-                     {"delivered", counts.acknowledged},
-                     {"call", call},
-                     {"percent", percent},
-                     {"groups", groups},
-                     {"busy", busy.size()},
-                     {"work_ms", work / millisecond}});
+    broker.measure(busy, 10 * second);
+    Outcome outcome = broker.outcome(busy);
+    outcome.note("long wait", producer.add_wait_to(outcome) > max_wait);
+    return outcome;
 }
 
 // A low-watermark notification is renewed one tick after each time it fires, beside fast consumers and stalled or slow
 // ones. Its percentage is only 5 to 20 points above the memory that is never released.
-inline void run_standing_notice(std::uint64_t seed) {
+inline Outcome play_standing_notice(std::uint64_t seed) {
     constexpr Messages messages{4'000};
     Dice dice(seed);
     Broker broker(Setup{limit, dice.one_of({1, 2})});
@@ -78,17 +69,10 @@ inline void run_standing_notice(std::uint64_t seed) {
     const Bytes staying = (fast_queues * 200 + slow_queues * 2) * messages.bytes;
     // A watermark holds producers back for consumers that work. Beside those, the standard is only an answer within the run.
     const Nanoseconds max_notice_wait = slow_work == 0 ? max_wait : 59 * second;
-    print_run(seed, {{"fits", staying < limit * room_percent / 100},
-                     {"grants", producer.grants()},
-                     {"wait_ms", producer.longest_wait() / millisecond},
-                     {"max_wait_ms", max_notice_wait / millisecond},
-                     {"reads", counts.reads},
-                     {"delivered", counts.acknowledged},
-                     {"topics", topic_percent},
-                     {"room", room_percent},
-                     {"slow", slow_queues},
-                     {"slow_ms", slow_work / millisecond},
-                     {"fast", fast_queues}});
+    Outcome outcome = broker.outcome(queues);
+    outcome.note("long wait", staying < limit * room_percent / 100 && producer.add_wait_to(outcome) > max_notice_wait);
+    outcome.note("short pages", counts.reads * 8 > counts.acknowledged);
+    return outcome;
 }
 
 } // namespace beside_caches

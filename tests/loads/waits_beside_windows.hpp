@@ -5,7 +5,6 @@
 #ifndef QUEUECORE_TESTS_LOADS_WAITS_BESIDE_WINDOWS_HPP
 #define QUEUECORE_TESTS_LOADS_WAITS_BESIDE_WINDOWS_HPP
 
-#include "../harness/runs.hpp"
 #include "broker.hpp"
 #include "producer.hpp"
 
@@ -84,7 +83,8 @@ inline Queue& add_bystanders(Broker& broker, const Load& load) {
     return *queues[1];
 }
 
-inline void run(std::uint64_t seed, Call call) {
+template <Call call>
+Outcome play(std::uint64_t seed) {
     const Load load(seed);
     Broker broker(load.setup);
     World& world = broker.world;
@@ -110,24 +110,16 @@ inline void run(std::uint64_t seed, Call call) {
     std::optional<Producer> small;
     if (load.has_small_producer) small.emplace(world, busy[0]->usage(), Habit{call, load.messages.bytes, load.turnover / 200});
     const Producer large(world, broker.add().usage(), {call, load.request, load.turnover, 20 * millisecond});
-    const Counts counts = broker.measure(busy, measured_turnovers * load.turnover);
+    broker.measure(busy, measured_turnovers * load.turnover);
 
-    print_run(seed, {{"fits", call == Call::admit || load.fits_beside(stalled_bytes)},
-                     {"grants", large.grants()},
-                     {"wait_ms", large.longest_wait() / millisecond},
-                     {"small_wait_ms", small ? small->longest_wait() / millisecond : 0},
-                     {"max_wait_ms", load.max_wait() / millisecond},
-                     {"batch_hangs", batches != nullptr && batches->counts.acknowledged == 0},
-                     {"reads", counts.reads},
-                     {"delivered", counts.acknowledged},
-                     {"request", load.request},
-                     {"windows", load.windows_percent},
-                     {"busy", load.busy_queues},
-                     {"stalled", load.stalled_queues},
-                     {"groups", load.setup.groups},
-                     {"tenants", load.setup.tenants},
-                     {"hard", load.has_hard_limits},
-                     {"stall_ms", load.stall_timeout / millisecond}});
+    Outcome outcome = broker.outcome(busy);
+    const bool fits = call == Call::admit || load.fits_beside(stalled_bytes);
+    outcome.hangs = batches != nullptr && batches->counts.acknowledged == 0;
+    outcome.note("batch hangs", outcome.hangs);
+    outcome.note("no grant", fits && large.grants() == 0);
+    outcome.note("long wait", fits && large.add_wait_to(outcome) > load.max_wait());
+    outcome.note("long wait of a small producer", small && small->add_wait_to(outcome) > load.max_wait());
+    return outcome;
 }
 
 } // namespace beside_windows

@@ -8,7 +8,7 @@
 # Set LIBRARY to test another libqueuecore.so, such as a debug build, which also checks its invariants. A digest covers
 # a block of seeds. For `check` and `compare`, SEEDS and FIRST_SEED choose the blocks.
 set -euo pipefail
-library=${LIBRARY:+$(realpath -e "$LIBRARY")}
+LIBRARY=${LIBRARY:+$(realpath -e "$LIBRARY")}
 old=${2:-}
 [[ ! -f $old ]] || old=$(realpath "$old")
 cd "$(dirname "$0")/../.."
@@ -16,7 +16,7 @@ source scripts/common.sh
 work=$target/model
 
 # replay LIBRARY
-replay() { LD_LIBRARY_PATH=$(loadable_library "$1") TEST_SCALE=full "$with_timeout" "$work/model_test" rule_paging_decisions; }
+replay() { LD_LIBRARY_PATH=$(loadable_library "$1") TEST_SCALE=full "$with_timeout" "$target/test-build/simulations/model" rule_paging_decisions; }
 
 compare() {
     local block
@@ -43,14 +43,10 @@ case ${1:-}:$# in
     *) sed -n '2,/^set /s/^# \?//p' tests/model/run.sh >&2 && exit 2 ;;
 esac
 scripts/install-deps.sh cpp doctest
-[[ -n $library ]] || { make build && library=$target/release/libqueuecore.so; }
+make build
+scripts/build-cmake.sh tests test-build -DSIMULATIONS=ON -- model
+library=$(library_under_test)
 mkdir -p "$work"
-# The program needs the soname of the library that it was linked with.
-if ! grep --quiet --no-messages --fixed-strings "$(soname "$library")" "$work/model_test" ||
-    [[ -n $(find tests/{model,harness} include -name '*.[ch]*' -newer "$work/model_test") ]]; then
-    g++ -std=c++23 -O1 -Wall -Wextra -Wshadow -Werror -rdynamic -Wl,-z,lazy -Iinclude "$PWD/tests/model/model_test.cpp" \
-        "$(doctest_main)" -L"$(loadable_library "$library")" -lqueuecore -o "$work/model_test"
-fi
 case $1 in
     check) replay "$library" && pass "the seeded brokers behave as their digests say" ;;
     update) (unset SEEDS FIRST_SEED && TRACE=digests replay "$library" >"$work/new.txt") && cp "$work/new.txt" tests/model/digests.txt ;;

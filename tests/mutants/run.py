@@ -15,6 +15,7 @@ from typing import NamedTuple
 TOP = Path(__file__).resolve().parents[2]
 TARGET = (TOP / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 COPY = TARGET / "mutants"
+SIMULATIONS = "../test-build/simulations"  # from COPY
 FAILURE = re.compile(rb"--- FAILED$|: ERROR: ")  # as printed by `cargo test --quiet` and by doctest
 
 
@@ -48,14 +49,15 @@ def c_test(name: str) -> Test:
                         " && LD_LIBRARY_PATH=target/debug timeout 60 target/c-test")
 
 
-def loads(suite: str, variables: str = "") -> Test:
+def loads(selection: str, variables: str = "") -> Test:
     """The library does not check its invariants after each call here, because that takes most of a workload's time."""
-    return Test("cargo build --profile test --config profile.test.debug-assertions=false --locked --quiet"
-                " --target-dir target/unchecked && scripts/link-soname.sh target/unchecked/debug",
-                f"TEST_TIMEOUT=300 LIBRARY=target/unchecked/debug/libqueuecore.so {variables} tests/loads/run.sh {suite}")
+    profile = " ".join(f"--config 'profile.dev.{setting}'" for setting in ("opt-level=1", "debug-assertions=false", "debug=false"))
+    return Test(f"cargo rustc --lib --crate-type cdylib {profile} --locked --quiet --target-dir target/unchecked"
+                " && scripts/link-soname.sh target/unchecked/debug",
+                f"LD_LIBRARY_PATH=target/unchecked/debug {variables} {SIMULATIONS}/loads --timeout=60 {selection}")
 
 
-REPLAY = "LD_LIBRARY_PATH=target/debug TEST_SCALE=full timeout 600 ../model/model_test rule_paging_decisions"
+REPLAY = f"LD_LIBRARY_PATH=target/debug TEST_SCALE=full timeout 600 {SIMULATIONS}/model rule_paging_decisions"
 LOOM = """--config 'build.rustflags=["--cfg=loom"]' --target-dir target/loom"""
 TESTS_OF_FILE = {
     "mutants.txt": {
@@ -63,9 +65,12 @@ TESTS_OF_FILE = {
         "tests/group": with_cargo("--test group"),
         "unit tests": with_cargo("--lib group"),
     },
-    "rules.txt": {"tests/loads": loads("producers", "LOADS=50")},
-    "read_ahead.txt": {"read-ahead": loads("read_ahead")},
-    "weights.txt": {"weights": loads("weighted_quotas", "LOADS=5")},
+    "rules.txt": {
+        "producers": loads("'--source-file=*/producers.cpp,*/footprint.cpp'"),
+        "seeded producers": loads("seeded_stalls seeded_large_messages seeded_reservations seeded_admissions", "SEEDS=300"),
+    },
+    "read_ahead.txt": {"read-ahead": loads("'--source-file=*/read_ahead.cpp'")},
+    "weights.txt": {"weights": loads("'--source-file=*/sharing.cpp'", "SEEDS=5")},
     "reclaim.txt": {"reclaim.rs": group_tests("reclaim::"), "tests/c": c_test("reclaim_test.c")},
     "read_causes.txt": {"read_causes.rs": group_tests("read_causes::")},
     "missing.txt": {"missing.rs": group_tests("missing::"), "missing_random.rs": with_cargo("--test group missing_random::")},
@@ -82,7 +87,8 @@ TESTS_OF_FILE = {
 
 def passes(command: str) -> bool:
     """Stops at the first failed test, because the remaining ones often hang until their timeout."""
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(COPY / "target")}
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(COPY / "target"), "TEST_SCALE": "sample"}
+    environment.pop("PROMISES_ONLY", None)
     with subprocess.Popen(command, shell=True, cwd=COPY, env=environment, start_new_session=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
         assert process.stdout
@@ -126,8 +132,8 @@ def main() -> int:
     ]
     numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
     subprocess.run([TOP / "scripts/install-deps.sh", "doctest", "mutants"], check=True)
-    # This builds the program that replays the digests.
-    subprocess.run([TOP / "tests/model/run.sh", "check"], env={**os.environ, "SEEDS": "1"}, check=True)
+    subprocess.run(["make", "build"], cwd=TOP, check=True)
+    subprocess.run([TOP / "scripts/build-cmake.sh", "tests", "test-build", "-DSIMULATIONS=ON", "--", "loads", "model"], check=True)
     # With new times, or Cargo would keep the last mutant's library.
     ignored = shutil.ignore_patterns(".git", "target", "dist", TARGET.name)
     shutil.copytree(TOP, COPY, ignore=ignored, copy_function=shutil.copy, dirs_exist_ok=True)

@@ -78,7 +78,7 @@ class DoctestMainTest(unittest.TestCase):
 
     def test_every_file_with_tests_is_part_of_a_program_that_runs(self) -> None:
         # The runners and CMake find the programs with these patterns by themselves.
-        programs = ("examples/{.,*}/tests/*_test.cpp tests/cpp_threads/*.cpp $(grep -l '^TEST_CASE' tests/loads/*.cpp)"
+        programs = ("examples/{.,*}/tests/*_test.cpp tests/cpp_threads/*.cpp tests/{loads,model}/*.cpp"
                     " examples/prometheus/tests/brokers.cpp")
         compiled = {os.path.normpath(path) for path in shell(f"gcc -MM -MG -nostdinc -I. {programs}").split()}
         with_tests = set(shell(r"grep -rlE --include='*.[ch]pp' '^\s*(DOCTEST_)?TEST_CASE' tests examples bindings cpp-example").split())
@@ -86,7 +86,7 @@ class DoctestMainTest(unittest.TestCase):
 
     def test_no_test_is_written_as_a_function_that_nobody_calls(self) -> None:
         # The compiler reports only those that are static or in an anonymous namespace, and not inline.
-        code = shell("cat tests/{loads,cpp_threads}/*.[ch]pp examples/{.,*}/tests/*.[ch]pp")
+        code = shell("cat tests/{loads,loads/advice,model,cpp_threads}/*.[ch]pp examples/{.,*}/tests/*.[ch]pp")
         functions = re.findall(r"^(?:inline )?(?:void|Result) (\w+)\(\) \{", code, re.MULTILINE)
         self.assertNotEqual(functions, [])
         self.assertEqual([name for name in functions if len(re.findall(rf"\b{name}\b", code)) == 1], [])

@@ -25,7 +25,7 @@
 //!
 //! # Weaknesses
 //! - If large messages outrun the disk, shrinking needlessly multiplies the reads, up to tenfold in
-//!   `tests/loads/run.sh slow_disk`. Raising the limit to 20 times the largest message prevents that.
+//!   `tests/loads/run.sh seeded_large`. Raising the limit to 20 times the largest message prevents that.
 //! - Consumers that stall or become very slow with shrunken windows keep part of the reserve pool. That slows other
 //!   queues' batches, and can block them for as long as the memory stays full, until you disconnect those consumers.
 //! - Windows do not shrink for a reservation of at most 5 %. It can starve if they fill 95 %, and other reservations or

@@ -2,12 +2,21 @@
 #ifndef MANUAL_ADVICE_READS_HPP
 #define MANUAL_ADVICE_READS_HPP
 
-#include "broker.hpp"
+#include "../../harness/check.h"
+#include "../../harness/units.hpp"
 #include <queuecore/shared_group.hpp>
 
 namespace manual_advice::reads {
 
+using queuecore::Usage;
+using Id = std::uint64_t; // a message's ID, which also serves as its body
+using Sequence = std::uint64_t;
 using Page = queuecore::owning::Page<Id>;
+
+constexpr Bytes memory_limit = MiB, message_bytes = 16 * KiB;
+constexpr Count messages_that_fit = memory_limit / message_bytes;
+
+enum class Advice : std::uint8_t { ignored, followed };
 
 // Its writes stay invisible to reads until they are flushed.
 struct BufferedQueue {
@@ -105,14 +114,14 @@ inline void restart(FastGroup& group) {
 
 inline void a_fast_store_does_not_monopolize_a_shared_group() {
     std::size_t delivered = 0;
-    FastGroup unbounded{Usage(memory_limit * kib)};
+    FastGroup unbounded{Usage(memory_limit * KiB)};
     restart(unbounded);
     while (const auto ready = unbounded.next_ready()) delivered += deliver_one(unbounded, ready.queue);
     CHECK_EQUAL(std::exchange(delivered, 0), 1000);
 
     bool is_woken = false;
     const auto serve = [&](FastGroup& group, qc_queue_id queue, FastQueue& /*store*/) { delivered += deliver_one(group, queue); };
-    queuecore::owning::SharedGroup<Id, FastQueue> shared(Usage(memory_limit * kib), serve, [&] { is_woken = true; });
+    queuecore::owning::SharedGroup<Id, FastQueue> shared(Usage(memory_limit * KiB), serve, [&] { is_woken = true; });
     shared.with(restart);
     for (std::size_t calls = 1;; ++calls) {
         CHECK_AT_MOST(delivered, 64 * calls);
