@@ -7,7 +7,7 @@ build-demo: ## Build the demo without running it: target/demo-build/queuecore-de
 	@scripts/install-deps.sh cpp demo
 	@echo "Building the library and the demo"
 	@$(MAKE) build
-	@$(call cmake,cpp-example,demo-build)
+	@scripts/build-cmake.sh cpp-example demo-build
 
 test-demo: build-demo ## Check the demo's options and results, and its figures in the manual
 	@scripts/install-deps.sh python

@@ -1,42 +1,20 @@
 #!/usr/bin/env bash
 # lint-sources.sh [FILE...]: checks C and C++ files with clang-tidy, and Java files with `javac -Xlint -Werror`.
-# Paths start at the top of the repository. Files that already existed in 0.2.0 are only checked if they are named.
+# Paths start at the top of the repository. The files in .lint-ignore are only checked if they are named.
 #
-# clang-tidy takes several seconds per file. So by default, it checks the files that have changed in more than their
-# place or formatting since all files last passed, which is at `last_passed` or the latest release, whichever is newer.
-# It checks a header as part of a source that includes it. With LINT=all, or if .clang-tidy may have become stricter, it
-# checks every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
+# clang-tidy takes several seconds per file. So by default, it checks the files that have changed since the commit in
+# .ci/last-passed, and a header as part of a source that includes it. With TEST_SCALE=full, or if .clang-tidy has changed,
+# it checks every file by itself, so that the static analyzer also visits the functions of a header that no source reaches.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/common.sh
 scratch=$target/lint
-baseline=9f67689
-last_before_moves=37299e3 # files that moved before this commit lost their exemption, and are still checked
-last_passed=d0d4667d # when this script gets slow, name a newer commit at which it has passed
 maven=(mvn --batch-mode --quiet -Dstyle.color=never)
 
-# files_since COMMIT FILTER: prints the sources that match this --diff-filter of git, and the untracked ones.
-files_since() {
-    local patterns=('*.c' '*.h' '*.cpp' '*.hpp' '*.java')
-    git diff --name-only --no-renames --diff-filter="$2" "$1" -- "${patterns[@]}"
-    git ls-files --others --exclude-standard -- "${patterns[@]}"
-}
-
-# without_unchanged COMMIT: copies a list of files, except those that have only been moved or reformatted since this
-# commit. It keeps reformatted files with a NOLINT comment, which formatting can move to another line.
-without_unchanged() {
-    local file old
-    local -A old_path
-    while read -r old file; do old_path[$file]=$old; done < <(moves_since "$1")
-    while read -r file; do
-        old=$1:${old_path[$file]:-$file}
-        if git cat-file -e "$old" 2>/dev/null; then
-            ! is_same_code <(git show "$old") "$file" || continue
-            [[ $file == *.java ]] || grep --quiet NOLINT "$file" ||
-                ! is_same_code <(git show "$old" | clang-format-22 --assume-filename="$file") "$file" || continue
-        fi
-        echo "$file"
-    done
+# sources: prints the C, C++ and Java files of the working tree that are not exempt.
+sources() {
+    git ls-files --cached --others --exclude-standard -- '*.c' '*.h' '*.cpp' '*.hpp' '*.java' |
+        grep --invert-match --line-regexp --fixed-strings "$(cat .lint-ignore && git ls-files --deleted)"
 }
 
 # tidy HEADERS FILE: also reports faults in the included headers that match the regular expression.
@@ -99,23 +77,12 @@ lint_java() {
 
 files=("$@") reported_files=() native=() java=()
 if (($# == 0)); then
-    scripts/has-commit.sh $baseline
-    [[ ${LINT:-all} == all ]] || { echo "LINT is \"$LINT\", but its only value is all" >&2 && exit 2; }
-    read -r _ latest < <(releases | tail -n 1)
-    scripts/has-commit.sh "$latest"
-    scripts/has-commit.sh $last_passed
-    if git merge-base --is-ancestor "$latest" $last_passed; then latest=$last_passed; fi
-    # The exempt files are those of the baseline, whose examples were in docs/. They keep that status when they move.
-    exempt=$(git ls-tree -r --name-only $baseline | sed 's|^docs/||')
-    exempt+=$'\n'$(moves_since $last_before_moves | awk 'NR == FNR { exempt[$1]; next } $1 in exempt { print $2 }' <(echo "$exempt") -)
-    list=$(files_since $baseline A | grep --invert-match --line-regexp --fixed-strings "$exempt")
+    list=$(sources)
     mapfile -t reported_files <<<"$list"
-    # Adding a line that turns off a check cannot make a file fail.
-    stricter=$(git show "$latest:.clang-tidy" | diff - .clang-tidy | grep '^[<>]' | grep --invert-match '^> *-[a-z]' || true)
-    if [[ ${LINT:-} != all && -z $stricter ]]; then
+    changed=$(changed_files)
+    if [[ ${TEST_SCALE:-} != full ]] && ! grep --quiet --line-regexp .clang-tidy <<<"$changed"; then
         # javac is quick, and a change to one Java class can cause a warning in another.
-        changed=$(files_since "$latest" AM | without_unchanged "$latest" && git ls-files '*.java')
-        list=$(grep --line-regexp --fixed-strings "$changed" <<<"$list")
+        list=$(grep --line-regexp --fixed-strings "$changed"$'\n'"$(git ls-files '*.java')" <<<"$list")
         list=$(without_included_headers "$list")
     fi
     mapfile -t files <<<"$list"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the counter alone and in whole brokers, and writes target/bench/java.json. ROUNDS=5 takes about an hour and a half.
-# ROWS is a regular expression that selects rows by name: ROWS='jmh|uncached' make bench-java
+# ROWS is a regular expression that selects rows by name: ROWS='jmh|uncached' make bench BENCH=java
 # THREADS is a list of thread counts for each row: ROWS=jmh_half THREADS=1,8,32,64 repeats the table of ActiveMQ's pull request.
 # JDK is the directory of another JDK to measure on, version 25 or later.
 # RELEASE_JAR is the agent of an earlier release: the rows jmh_* then show that too.

@@ -16,7 +16,12 @@ target_compile_options(doctest_main PRIVATE -O0)
 link_libraries(doctest_main)
 
 # The examples' multithreaded tests run here too. Optimizing them would take longer than it saves.
-foreach(example threads broker integration)
+set(examples threads integration)
+option(WITH_BROKER "Also run the tests of the C++ reference broker, which take minutes" ON)
+if(WITH_BROKER)
+  list(APPEND examples broker)
+endif()
+foreach(example IN LISTS examples)
   list(APPEND example_tests ../../examples/${example}/tests/${example}_test.cpp)
 endforeach()
 set_source_files_properties(${example_tests} PROPERTIES COMPILE_OPTIONS -O0)

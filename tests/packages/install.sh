@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests each way to install from source in docs/packages.md, by running the documented commands and using the result.
-# With --installed-only, the script tests only `make install`, and skips the methods that rebuild the library.
+# Unless TEST_SCALE is full, the script tests only `make install`, and skips the methods that rebuild the library.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 source tests/packages/common.sh
@@ -83,7 +83,7 @@ pass "brokers in C and C++11"
 CARGO_BUILD_BUILD_DIR=$scratch/plain cargo check --locked --quiet --target-dir "$scratch/plain"
 [[ -L $scratch/plain/debug/libqueuecore.so.$(series_of "$version") ]]
 pass "Cargo by itself creates the soname link"
-[[ ${1:-} != --installed-only ]] || exit 0
+[[ ${TEST_SCALE:-} == full ]] || exit 0
 
 # With an empty Maven repository, earlier installations cannot satisfy the dependency, and ~/.m2 stays unchanged.
 scripts/install-deps.sh demo java

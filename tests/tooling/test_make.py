@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
-COPIED = ("Makefile", "*/targets.mk", "bindings/*/targets.mk", "build.rs", "scripts/*.sh", "tests/harness/run_suites.py",
+COPIED = ("Makefile", "*/targets.mk", "build.rs", "scripts/*.sh", "tests/harness/run_suites.py",
           "cmake/*", "include/**/*.h*", "bindings/blazingmq/**/*.h")
 CRATE = {
     "Cargo.toml": '[package]\nname = "queuecore"\nversion = "0.5.0"\nedition = "2024"\n'
@@ -19,7 +19,7 @@ CRATE = {
     "src/lib.rs": '#[unsafe(no_mangle)] extern "C" fn qc_version() {}\n',
 }
 # The make that runs these tests must not direct the one under test, least of all its `clean`.
-INHERITED = re.compile("CARGO_(TARGET_DIR|BUILD_|TERM_)|MAKE|LIBRARY_BUILT_IN|DESTDIR|PREFIX|LIBDIR|BUILT|SUITE_RESULTS")
+INHERITED = re.compile("CARGO_(TARGET_DIR|BUILD_|TERM_)|MAKE|LIBRARY_BUILT_IN|DESTDIR|PREFIX|LIBDIR|BUILT|SUITE_RESULTS|TEST_SCALE")
 
 
 class MakeTest(unittest.TestCase):
