@@ -1,4 +1,5 @@
 // Bounds the acknowledged messages that still have rows, by pausing the deliveries of the queues that have the most.
+// The threaded server uses this file too.
 //
 // Invariant: the pending deletes never exceed the limit plus the consumers' prefetch windows. A queue is paused only
 // while some are pending, so a commit always follows that can resume it.

@@ -1,4 +1,6 @@
 // What the server requires of your database. Follow "Rules for your store" in docs/cursor.md.
+//
+// The store must be empty at startup, because the server recovers nothing, and reuses queue IDs and sequence numbers.
 #ifndef EXAMPLE_THREADS_STORE_HPP
 #define EXAMPLE_THREADS_STORE_HPP
 
@@ -17,7 +19,8 @@ using Body = std::shared_ptr<const std::string>; // the cache, the writer and th
 
 inline std::size_t size_of(const Body& body) { return sizeof(Body) + sizeof(std::string) + body->size() + QC_MESSAGE_OVERHEAD_BYTES; }
 
-/// Receives the outcome of a publish. It must not block, throw or call the server.
+/// Receives the outcome of a publish. At shutdown, `false` can also mean that the outcome is unknown, so the client should
+/// resend. It must not block, throw or call the server.
 using Confirm = std::function<void(bool is_stored)>;
 
 /// The insert of a message, or its delete if `body` is null.

@@ -70,6 +70,7 @@ inline Outcome play_batches(std::uint64_t seed) {
     const std::uint64_t awaited = (borrowers.size() * credit + batch_queues.size() * batch) * messages.bytes;
     Outcome outcome = broker.outcome(batch_queues);
     outcome.hangs = complete_batches < batch_queues.size();
+    outcome.note("hang", outcome.hangs);
     outcome.note("hang with batches below 5 % of the limit", outcome.hangs && awaited < limit / 20);
     return outcome;
 }

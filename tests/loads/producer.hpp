@@ -31,6 +31,7 @@ class Producer {
     // Adds its longest wait to an outcome, and returns that wait.
     Nanoseconds add_wait_to(Outcome& outcome) const {
         outcome.counts.longest_wait = std::max(outcome.counts.longest_wait, longest_wait());
+        outcome.has_producer_waited |= longest_wait() > 0;
         return longest_wait();
     }
 

@@ -38,7 +38,8 @@ class Clients {
 
     void play_round() {
         for (Count i = 0; i < sends_per_round_; ++i) produce();
-        if (rounds_away_ > 0 && --rounds_away_ == 0) connect();
+        if (rounds_away_ == 1) connect();
+        if (rounds_away_ > 0) rounds_away_ -= 1;
         for (Count i = 0; i < turns_per_round_ && rounds_away_ == 0; ++i) {
             queue_.dispatch();
             acknowledge();

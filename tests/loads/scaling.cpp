@@ -1,4 +1,4 @@
-// The cost of a call must not grow with the memory limit, the backlog or the number of waiting producers. These tests count
+// The cost of a call must not grow with the memory limit, the backlog, or the number of queues or producers. These tests count
 // instructions, so they have to run under `valgrind --tool=callgrind --callgrind-out-file=scaling.out`.
 #include "case.hpp"
 
@@ -64,6 +64,19 @@ Count deliver_behind_ack_holes(Count holes) {
     return instructions_of([&] { queue.leave_ack_holes(20); }) / (20 * holes);
 }
 TEST_CASE("deliveries_behind_ack_holes") { expect_constant_cost(deliver_behind_ack_holes, 100, 5'000); }
+
+// All queues have had a message at the same time, and so become idle together.
+Count slowest_tick(Count queues) {
+    Broker broker(1'024 * MiB, 1);
+    for (Queue* queue : broker.add_many(queues, {KiB})) {
+        queue->push_committed(1);
+        queue->poll(1);
+    }
+    Count most = 0;
+    for (int tick = 0; tick < 120; ++tick) most = std::max(most, instructions_of([&] { broker.first_group().tick(); }));
+    return most;
+}
+TEST_CASE("no_tick_visits_all_queues") { expect_constant_cost(slowest_tick, 2'000, 20'000); }
 
 // An operator blocks all producers with the lowest limit, and later lets them continue in their order.
 Count resume_producers(Count producers) {

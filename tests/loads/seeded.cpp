@@ -12,14 +12,17 @@ namespace {
 using ordinary::Variant;
 
 // `tolerated` has the percentage of the brokers that may have a fault. Chance adds up to one standard deviation.
+// Returns whether a producer has had to wait in any of them.
 template <typename Seeds>
-void judge(Outcome (*play)(std::uint64_t), const Seeds& seeds, std::map<std::string, double> tolerated = {}) {
+bool judge(Outcome (*play)(std::uint64_t), const Seeds& seeds, std::map<std::string, double> tolerated = {}) {
     std::map<std::string, Count> faults;
     Counts total;
+    bool has_producer_waited = false;
     for (const std::uint64_t seed : seeds) {
         restart_timeout();
         const Outcome outcome = play(seed);
         total += outcome.counts;
+        has_producer_waited |= outcome.has_producer_waited;
         for (const std::string& fault : outcome.faults) {
             std::cout << "seed " << seed << ": " << fault << '\n';
             faults[fault] += 1;
@@ -31,6 +34,7 @@ void judge(Outcome (*play)(std::uint64_t), const Seeds& seeds, std::map<std::str
         const double mean = static_cast<double>(std::ranges::size(seeds)) * tolerated[fault] / 100;
         expect({count, static_cast<Count>(std::ceil(mean + std::sqrt(mean))), fault.c_str()});
     }
+    return has_producer_waited;
 }
 
 TEST_CASE("seeded_ordinary_brokers") { judge(ordinary::play<Variant::plain>, seeds(20, 1'000)); }
@@ -44,19 +48,26 @@ TEST_CASE("seeded_idle_queues_that_wake_together") {
     judge(ordinary::play<Variant::all_wake>, seeds(7, 200), {{"slow or short pages", 5}});
 }
 
-TEST_CASE("seeded_batches_at_a_full_broker") { judge(full_broker::play_batches, seeds(100, full_broker::batch_seeds)); }
+TEST_CASE("seeded_batches_at_a_full_broker") { judge(full_broker::play_batches, seeds(100, full_broker::batch_seeds), {{"hang", 20}}); }
 TEST_CASE("seeded_slow_consumers_at_a_full_broker") { judge(full_broker::play_slow_consumers, seeds(8, 8)); }
 
 TEST_CASE("seeded_random_brokers_with_basic_calls") { judge(random_brokers::play<random_brokers::Calls::basic>, seeds(50, 500)); }
 TEST_CASE("seeded_random_brokers_with_advanced_calls") { judge(random_brokers::play<random_brokers::Calls::advanced>, seeds(50, 500)); }
 TEST_CASE("seeded_random_brokers_that_release_bodies") { judge(random_brokers::play<random_brokers::Calls::releasing>, seeds(50, 500)); }
 
-TEST_CASE("seeded_reservations_beside_windows") { judge(beside_windows::play<Call::reserve>, seeds(30, 700), {{"long wait", 0.4}}); }
-TEST_CASE("seeded_admissions_beside_windows") { judge(beside_windows::play<Call::admit>, seeds(20, 300)); }
-TEST_CASE("seeded_producers_beside_caches") { judge(beside_caches::play_producer, seeds(30, 300)); }
-TEST_CASE("seeded_standing_notifications") {
-    judge(beside_caches::play_standing_notice, seeds(30, 300), {{"long wait", 1}, {"short pages", 2}});
+TEST_CASE("seeded_reservations_beside_windows") { CHECK(judge(beside_windows::play<Call::reserve>, seeds(30, 700), {{"long wait", 0.4}})); }
+TEST_CASE("seeded_admissions_beside_windows") { CHECK(judge(beside_windows::play<Call::admit>, seeds(20, 300))); }
+
+// A policy with smaller caches may never make these producers wait.
+TEST_CASE("seeded_producers_beside_caches") {
+    const bool has_waited = judge(beside_caches::play_producer, seeds(30, 300));
+    RULE(CHECK(has_waited));
 }
+TEST_CASE("seeded_standing_notifications") {
+    const bool has_waited = judge(beside_caches::play_standing_notice, seeds(30, 300), {{"long wait", 1}, {"short pages", 2}});
+    RULE(CHECK(has_waited));
+}
+
 TEST_CASE("seeded_stalls_after_a_large_reservation") { judge(shrinking_windows::play_stall, seeds(50, 300), {{"batch hangs", 10}}); }
 TEST_CASE("seeded_large_messages_at_a_slow_disk") { judge(shrinking_windows::play_slow_disk, seeds(50, 300), {{"short pages", 12}}); }
 

@@ -1,7 +1,8 @@
 // A producer with one request at a time, and a consumer that frees a batch after each pause. random_waits.cpp runs them.
-#ifndef QUEUECORE_TESTS_BROKERS_FLOW_HPP
-#define QUEUECORE_TESTS_BROKERS_FLOW_HPP
+#ifndef QUEUECORE_TESTS_WAITS_FLOW_HPP
+#define QUEUECORE_TESTS_WAITS_FLOW_HPP
 
+#include "../harness/memory_cap.hpp"
 #include "../harness/simulated_clock.hpp"
 #include "../harness/units.hpp"
 

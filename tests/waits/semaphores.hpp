@@ -1,6 +1,6 @@
 // Two ways to give memory to flows, with the same calls: the library's trackers, and a FIFO semaphore as the yardstick.
-#ifndef QUEUECORE_TESTS_BROKERS_SEMAPHORES_HPP
-#define QUEUECORE_TESTS_BROKERS_SEMAPHORES_HPP
+#ifndef QUEUECORE_TESTS_WAITS_SEMAPHORES_HPP
+#define QUEUECORE_TESTS_WAITS_SEMAPHORES_HPP
 
 #include "flow.hpp"
 #include <queuecore.hpp>

@@ -1,5 +1,5 @@
-// Checks both sides of the default stall timeout, on a simulated clock. Large reservations
-// must not starve beside healthy consumers, and must not block the other producers for long beside a hung one.
+// Checks both sides of the default stall timeout, on a simulated clock. Large reservations must not starve beside healthy
+// consumers, and must not block the other producers for long beside a hung one.
 #include "../harness/dice.hpp"
 #include "../harness/seeds.hpp"
 #include "flow.hpp"
