@@ -33,6 +33,7 @@ bool judge(Outcome (*play)(std::uint64_t), const Seeds& seeds, std::map<std::str
     for (const auto& [fault, count] : faults) {
         const double mean = static_cast<double>(std::ranges::size(seeds)) * tolerated[fault] / 100;
         expect({count, static_cast<Count>(std::ceil(mean + std::sqrt(mean))), fault.c_str()});
+        if (std::ranges::size(seeds) >= 300) RULE(CHECK_AT_MOST(count, std::ceil(mean))); // a mutant adds only a few
     }
     return has_producer_waited;
 }
