@@ -10,7 +10,8 @@ scripts/install-deps.sh cpp doctest valgrind
 
 # A commit's library and headers get today's tests, in a copy of this tree.
 if [[ -n $LIBRARY && ! -f $LIBRARY ]]; then
-    commit=$(git rev-parse --quiet --verify --short "$LIBRARY^{commit}") || { echo "$LIBRARY is neither a file nor a commit." >&2 && exit 2; }
+    check_comparable "$LIBRARY"
+    commit=$(git rev-parse --short "$LIBRARY^{commit}")
     copy=$target/paging/$commit parts=(src include cmake build.rs Cargo.toml Cargo.lock)
     rm -rf "$copy/tree"
     mkdir -p "$copy/tree"
@@ -20,9 +21,9 @@ if [[ -n $LIBRARY && ! -f $LIBRARY ]]; then
 fi
 
 make build
-scripts/build-cmake.sh tests test-build -DSIMULATIONS=ON
 library=$(library_under_test)
 libraries=$(loadable_library "$library")
+scripts/build-cmake.sh tests test-build -DSIMULATIONS=ON
 
 excluded='^(blazingmq|backlog|chrono_history|common|dedup|field_cases|first_use|history|many_cpus|sandbox|usage|waits)'
 skipped=()

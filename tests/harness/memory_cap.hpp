@@ -5,6 +5,7 @@
 #include "check.h"
 
 #include <algorithm>
+#include <new>
 #include <sys/resource.h>
 
 #ifndef __SANITIZE_ADDRESS__ // whose shadow memory would count too
@@ -13,6 +14,10 @@ inline const rlim_t memory_cap = [] {
     CHECK_EQUAL(getrlimit(RLIMIT_DATA, &limit), 0);
     limit.rlim_cur = std::min(limit.rlim_cur, rlim_t{2} << 30);
     CHECK_EQUAL(setrlimit(RLIMIT_DATA, &limit), 0);
+    std::set_new_handler([] {
+        fputs("The simulation has reached its memory cap.\n", stderr);
+        abort();
+    });
     return limit.rlim_cur;
 }();
 #endif

@@ -9,13 +9,13 @@
 #include <ranges>
 #include <string_view>
 
-// Ends the program if the argument is not a number.
-inline std::uint64_t parse_number(std::string_view argument) {
+// Ends the program if the argument is not a number from `min` on.
+inline std::uint64_t parse_number(std::string_view argument, std::string_view name = "the argument", std::uint64_t min = 0) {
     std::uint64_t number = 0;
     const char* end = argument.data() + argument.size();
     const auto parsed = std::from_chars(argument.data(), end, number);
-    if (parsed.ec == std::errc() && parsed.ptr == end) return number;
-    std::cerr << "'" << argument << "' is not a number from 0\n";
+    if (parsed.ec == std::errc() && parsed.ptr == end && number >= min) return number;
+    std::cerr << name << " '" << argument << "' is not a number from " << min << '\n';
     std::exit(2);
 }
 
@@ -28,8 +28,8 @@ inline bool is_full_scale() {
 // overrides the count, and FIRST_SEED the first seed.
 inline auto seeds(std::uint64_t sample_count, std::uint64_t full_count, std::uint64_t first = 0) {
     std::uint64_t count = is_full_scale() ? full_count : sample_count;
-    if (const char* text = std::getenv("SEEDS")) count = parse_number(text);
-    if (const char* text = std::getenv("FIRST_SEED")) first = parse_number(text);
+    if (const char* text = std::getenv("SEEDS")) count = parse_number(text, "SEEDS", 1);
+    if (const char* text = std::getenv("FIRST_SEED")) first = parse_number(text, "FIRST_SEED");
     return std::views::iota(first, first + count);
 }
 

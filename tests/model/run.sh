@@ -42,6 +42,7 @@ case ${1:-}:$# in
     check:1 | update:1 | compare:2) ;;
     *) sed -n '2,/^set /s/^# \?//p' tests/model/run.sh >&2 && exit 2 ;;
 esac
+[[ -z $old || -f $old ]] || check_comparable "$old" || exit
 scripts/install-deps.sh cpp doctest
 make build
 scripts/build-cmake.sh tests test-build -DSIMULATIONS=ON -- model
