@@ -56,10 +56,15 @@ TEST_CASE("seeded_random_brokers_with_basic_calls") { judge(random_brokers::play
 TEST_CASE("seeded_random_brokers_with_advanced_calls") { judge(random_brokers::play<random_brokers::Calls::advanced>, seeds(50, 500)); }
 TEST_CASE("seeded_random_brokers_that_release_bodies") { judge(random_brokers::play<random_brokers::Calls::releasing>, seeds(50, 500)); }
 
-TEST_CASE("seeded_reservations_beside_windows") { CHECK(judge(beside_windows::play<Call::reserve>, seeds(30, 700), {{"long wait", 0.4}})); }
-TEST_CASE("seeded_admissions_beside_windows") { CHECK(judge(beside_windows::play<Call::admit>, seeds(20, 300))); }
-
-// A policy with smaller caches may never make these producers wait.
+// Another policy may never make these producers wait.
+TEST_CASE("seeded_reservations_beside_windows") {
+    const bool has_waited = judge(beside_windows::play<Call::reserve>, seeds(30, 700), {{"long wait", 0.4}});
+    RULE(CHECK(has_waited));
+}
+TEST_CASE("seeded_admissions_beside_windows") {
+    const bool has_waited = judge(beside_windows::play<Call::admit>, seeds(20, 300));
+    RULE(CHECK(has_waited));
+}
 TEST_CASE("seeded_producers_beside_caches") {
     const bool has_waited = judge(beside_caches::play_producer, seeds(30, 300));
     RULE(CHECK(has_waited));

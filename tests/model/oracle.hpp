@@ -400,7 +400,7 @@ class Oracle {
             row.user = world_.next_body++;
             hand_over(row);
         }
-        if (!page.empty()) excuse_reread(page.front());
+        if (world_.excuses_rereads && !page.empty()) excuse_reread(page.front());
         if (std::ranges::is_sorted(page, {}, &qc_message::sequence)) return;
         ++world_.totals.invalid_pages;
         note_failed_read();

@@ -60,6 +60,7 @@ inline Plan sent_plan(World& world, SentMode mode, std::int32_t reclaim_percent)
     Dice& dice = world.dice;
     Plan plan;
     plan.busy_steps = 600;
+    world.excuses_rereads = mode == SentMode::overload;
     plan.may_hang = mode == SentMode::control || mode == SentMode::overload;
     plan.protects_batches = !plan.may_hang;
     plan.queue_chances = {{&Queue::expire_next, 1, 10}, {&Queue::time_out, 1, 3}, {&Queue::expire_in_flight, 1, 6}};

@@ -82,6 +82,7 @@ struct World {
     Steps last_progress = 0;
     bool is_draining = false;
     bool has_stopped_tracker = false;
+    bool excuses_rereads = true; // see Oracle::excuse_reread
     // Events name things by these numbers, because the library's IDs depend on the brokers that have run before.
     int next_number = 0;
     std::uint64_t next_body = 1;
