@@ -4,6 +4,7 @@
 #include "../harness/page.hpp"
 #include "world.hpp"
 
+#include <utility>
 #include <map>
 #include <optional>
 #include <string>
