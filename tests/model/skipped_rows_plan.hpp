@@ -13,7 +13,7 @@ enum class Vanishing { never, by_hand, by_own_ttl };
 
 struct SkippedRows {
     Fault fault = Fault::none;
-    Vanishing vanishing = Vanishing::never; // rows are deleted for good, and nobody tells the queue
+    Vanishing vanishing = Vanishing::never; // rows are permanently deleted, and nobody tells the queue
     bool is_counted = true;
 };
 
