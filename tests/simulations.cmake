@@ -31,3 +31,7 @@ foreach(name random_waits stall_timeouts)
   add_test(NAME waits.${name} COMMAND ${name})
   set_tests_properties(waits.${name} PROPERTIES TIMEOUT 1800)
 endforeach()
+
+# same_reads/run.sh compares these with a program in Rust.
+add_executable(same_reads_c same_reads/restart.c)
+add_executable(same_reads_cpp same_reads/restart.cpp)

@@ -36,7 +36,7 @@ impl Default for Options {
 
 impl Options {
     /// Checks the options, and limits the size of a page.
-    pub(super) fn check(self) -> Result<Options> {
+    pub(crate) fn check(self) -> Result<Options> {
         if !(1..=100).contains(&self.high_percent) {
             return Err(Error::Invalid {
                 argument: "high_percent",

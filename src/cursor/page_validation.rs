@@ -27,7 +27,7 @@ impl Fetch {
 }
 
 /// Checks a page for which the store has returned `count`.
-pub(super) fn check_page(fetch: &Fetch, max_messages: usize, count: usize, page: &[Message]) -> Result<()> {
+pub(crate) fn check_page(fetch: &Fetch, max_messages: usize, count: usize, page: &[Message]) -> Result<()> {
     let bytes: u64 = page.iter().map(|message| u64::from(message.size_bytes)).sum();
     if count > max_messages {
         Err(Error::BadPage(messages::TOO_MANY_MESSAGES))

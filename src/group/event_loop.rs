@@ -16,19 +16,10 @@ use super::wake_up::Event;
 use crate::cursor::Store;
 
 impl<S: Store> Group<S> {
-    /// A second copy of `next_ready`, for C groups with a read pool, which have no futures. If they shared the first,
-    /// it would no longer be inlined for the groups without a pool.
-    #[cfg(all(feature = "capi", any(test, not(loom))))]
-    pub(crate) fn next_ready_beside_pool(&mut self) -> Option<QueueId> {
-        self.call(super::Evictions::Allowed, |group| group.take_ready())
-    }
-
     /// Handles the events in the inbox up to the first ready queue.
     #[inline(always)]
     pub(super) fn take_ready(&mut self) -> Option<QueueId> {
-        if self.read_limit.is_turn_due() {
-            self.start_queued_reads();
-        }
+        let mut has_delayed_reads = self.read_limit.is_turn_due() && self.start_or_delay_reads();
         let mut steps = 0;
         loop {
             // A reservation may have begun to wait before there was a cache to evict for it, so check without an event
@@ -38,7 +29,16 @@ impl<S: Store> Group<S> {
             }
             self.evict_above_threshold();
             // Other threads may post events faster than this one handles them, so ready queues eventually get priority.
-            match self.inbox.take_or_arm(self.rank_for_wake_up(), steps >= MAX_STEPS_PER_CALL)? {
+            let Some(event) = self.inbox.take_or_arm(self.rank_for_wake_up(), steps >= MAX_STEPS_PER_CALL)
+            else {
+                if !std::mem::take(&mut has_delayed_reads) {
+                    return None;
+                }
+                self.disarm_wake_up();
+                self.start_queued_reads();
+                continue;
+            };
+            match event {
                 Event::Shortage => {
                     self.may_have_shortage = true;
                     self.evict_for_low_watermarks();

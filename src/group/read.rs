@@ -7,7 +7,7 @@ use super::queue::Queue;
 use super::read_limit::ReadLimit;
 use super::stats::Counters;
 use super::{Group, quotas};
-use crate::cursor::{Directive, ReadSummary, Store};
+use crate::cursor::{Directive, Evicted, ReadSummary, Store};
 
 impl<S: Store> Group<S> {
     /// Evicts to make room for a page, and limits the page by the queue's quota. `cursor/policy/page_size.rs` lists the
@@ -63,5 +63,27 @@ impl<S: Store> Queue<S> {
         limit.update_slot(self);
         counters.count_reads(reads);
         counters.missing.adjust(self.cursor.publish_missing());
+    }
+}
+
+impl Counters {
+    #[inline]
+    pub fn count_eviction(&self, evicted: Evicted) {
+        self.evicted.add(evicted.messages);
+        self.evicted_bytes.add(evicted.bytes);
+    }
+
+    /// Adds what the reads of one queue have done in a call.
+    #[inline]
+    pub fn count_reads(&self, reads: &ReadSummary) {
+        // First, for invariant 2 of `stats.rs`.
+        self.reads.add(reads.started.into());
+        self.failed_reads.add(reads.failed.into());
+        self.loaded.add(reads.loaded.into());
+        if reads.catch_up_reads > 0 {
+            self.catch_up_reads.add(reads.catch_up_reads.into());
+            self.catch_up_loaded.add(reads.catch_up_loaded.into());
+        }
+        reads.causes.for_each(|cause, reads| self.read_causes[cause].add(reads.into()));
     }
 }

@@ -62,6 +62,9 @@ use std::num::NonZeroU32;
 /// busy.
 const MIN_DEFAULT_READS: u64 = 8;
 
+/// Enough calls of `next_ready` to deliver a default page a dozen messages at a time.
+const CALLS_PER_PAGE: u64 = 16;
+
 /// The memory for one group's reads in progress at a parent: its part of a quarter of the limit.
 fn read_budget(limit: u64, groups: u64) -> u64 {
     limit / QUOTAS_DIVISOR / groups.max(1)
@@ -90,6 +93,8 @@ pub struct ReadLimit {
     queues: Lists<1>,
     /// For each queue in line, the messages that its last pull has asked for.
     credits: Vec<u32, Heap>,
+    /// For how many calls of `next_ready` the ready queues still come before the line.
+    delay: u64,
 }
 
 #[derive(Default)]
@@ -119,6 +124,7 @@ impl ReadLimit {
             round: NonZeroU32::MIN,
             queues: Lists::new(heap),
             credits: Vec::new_in(heap.clone()),
+            delay: 0,
         }
     }
 
@@ -149,6 +155,7 @@ impl ReadLimit {
 
     /// Call it once per tick. It ends a stall at the default limit.
     pub fn tick(&mut self) {
+        self.delay = 0;
         let Some(limit) = &mut self.default_limit else { return };
         limit.stalled_ticks = if self.queues.listed() == 0 { 0 } else { limit.stalled_ticks + 1 };
         if limit.stalled_ticks >= IDLE_TICKS {
@@ -219,6 +226,7 @@ impl ReadLimit {
         if !queue.cursor.is_reading_first_attempt() {
             if queue.read_slot.0.take() == Some(self.round) {
                 self.running -= 1;
+                self.delay += CALLS_PER_PAGE;
                 self.note_movement();
             }
         } else if queue.read_slot.0.is_none() {
@@ -305,9 +313,21 @@ impl<S: Store> Group<S> {
         })
     }
 
+    /// Ready queues come first for a while, because undelivered pages shorten later ones. Returns whether they do.
+    #[inline(never)]
+    pub(super) fn start_or_delay_reads(&mut self) -> bool {
+        self.read_limit.delay = self.read_limit.delay.saturating_sub(1);
+        if self.read_limit.delay > 0 && self.inbox.has_any_ready() {
+            return true;
+        }
+        self.start_queued_reads();
+        false
+    }
+
     /// Gives the free read slots to the first queues in line.
     #[inline(never)]
     pub(super) fn start_queued_reads(&mut self) {
+        self.read_limit.delay = 0;
         for _ in 0..MAX_STEPS_PER_CALL {
             let Some((slot, credit)) = self.read_limit.take_turn(self.index.counters()) else { return };
             self.start_queued_read(slot, credit);

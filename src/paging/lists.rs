@@ -64,6 +64,7 @@ impl<const COUNT: usize> Lists<COUNT> {
         Some(self.ends[list].first).filter(|first| *first != NONE)
     }
 
+    #[cfg(not(feature = "engine"))]
     pub fn newest_first(&self, list: usize) -> impl Iterator<Item = Slot> {
         let existing = |slot: Slot| Some(slot).filter(|slot| *slot != NONE);
         std::iter::successors(existing(self.ends[list].last), move |slot| {
@@ -104,6 +105,17 @@ impl<const COUNT: usize> Lists<COUNT> {
             Some(link) => link.previous = previous,
             None => ends.last = previous,
         }
+    }
+
+    #[cfg(feature = "engine")]
+    pub fn after(&self, slot: Slot) -> Option<Slot> {
+        Some(self.links[slot as usize].next).filter(|next| *next != NONE)
+    }
+
+    #[cfg(feature = "engine")]
+    pub fn move_to_back(&mut self, list: usize, slot: Slot) {
+        self.remove(slot);
+        self.push(list, slot);
     }
 
     #[inline]

@@ -8,7 +8,7 @@
 //!    subtract more failures than there are reads, or divide by zero reads.
 //! 3. Likewise, a thread that sees the end of a delivery also sees the delivery.
 
-use crate::cursor::{DeliveryStats, Evicted, READ_CAUSES, ReadCause, ReadSummary};
+use crate::cursor::{DeliveryStats, READ_CAUSES, ReadCause};
 use crate::memory::Shared;
 use crate::sync::{AtomicU64, Ordering::*};
 
@@ -145,6 +145,7 @@ impl Counter {
         self.0.store(self.0.load(Relaxed) - amount, Release);
     }
 
+    #[cfg(not(feature = "engine"))]
     #[inline]
     pub fn adjust(&self, change: i64) {
         if change != 0 {
@@ -177,42 +178,23 @@ pub(super) struct Counters {
     pub acknowledged: Counter,
     pub requeued: Counter,
     pub put_back: Counter,
-    evicted: Counter,
-    evicted_bytes: Counter,
-    reads: Counter,
-    failed_reads: Counter,
-    loaded: Counter,
-    catch_up_reads: Counter,
-    catch_up_loaded: Counter,
-    read_causes: [Counter; READ_CAUSES],
+    pub evicted: Counter,
+    pub evicted_bytes: Counter,
+    pub reads: Counter,
+    pub failed_reads: Counter,
+    pub loaded: Counter,
+    pub catch_up_reads: Counter,
+    pub catch_up_loaded: Counter,
+    pub read_causes: [Counter; READ_CAUSES],
 }
 
 impl Counters {
-    #[inline]
-    pub fn count_eviction(&self, evicted: Evicted) {
-        self.evicted.add(evicted.messages);
-        self.evicted_bytes.add(evicted.bytes);
-    }
-
-    /// Adds what the reads of one queue have done in a call.
-    #[inline]
-    pub fn count_reads(&self, reads: &ReadSummary) {
-        // First, for invariant 2.
-        self.reads.add(reads.started.into());
-        self.failed_reads.add(reads.failed.into());
-        self.loaded.add(reads.loaded.into());
-        if reads.catch_up_reads > 0 {
-            self.catch_up_reads.add(reads.catch_up_reads.into());
-            self.catch_up_loaded.add(reads.catch_up_loaded.into());
-        }
-        reads.causes.for_each(|cause, reads| self.read_causes[cause].add(reads.into()));
-    }
-
     pub fn read_causes(&self) -> ReadCauses {
         ReadCauses(self.read_causes.each_ref().map(Counter::get))
     }
 
     /// Sets the gauges to 0, for a monitor that outlives its group.
+    #[cfg(not(feature = "engine"))]
     pub fn forget_queues(&self) {
         for gauge in [&self.reading, &self.waiting, &self.queued_reads, &self.missing, &self.queues] {
             gauge.subtract(gauge.get());

@@ -136,6 +136,9 @@ pub(super) struct Locked {
     /// Set when a request is queued here, and cleared when the wake-ups tell the groups, which may evict messages for
     /// that request.
     pub(super) has_unannounced_request: bool,
+    /// The groups are told once when the usage falls below this many bytes, unless it is 0.
+    #[cfg(feature = "engine")]
+    pub(super) watchers_threshold: i64,
     /// Set by the first `tick`. From then on, the tracker relies on further ticks to notice when the first reservation
     /// in line has stalled (`Waiters::blocks_callback_requests`).
     pub(super) has_ticks: bool,

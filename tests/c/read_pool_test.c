@@ -282,7 +282,21 @@ static void a_fast_store_does_not_keep_the_loop_from_its_sockets(void) {
     stop();
 }
 
-static void rule_a_batch_has_only_the_pages_that_had_arrived_when_it_began(void) {
+/* Each of these queues starts its next read in a pull, without waiting for the read limit. */
+static void long_backlogs_do_not_keep_the_loop_from_its_sockets(void) {
+    start(1, NO_TIMEOUT_MS);
+    for (int i = 0; i < 4; ++i) start_read("", 2000);
+    wait_for_pages();
+    long delivered = 0;
+    for (qc_queue_id queue = next_ready(); queue != 0; queue = next_ready()) {
+        for (; consume(queue) > 0; ++delivered) {}
+        wait_for_pages();
+    }
+    CHECK_AT_MOST(delivered, 2000);
+    stop();
+}
+
+static void rule_reads_in_line_start_once_the_ready_queues_are_served(void) {
     start(1, NO_TIMEOUT_MS);
     CHECK_EQUAL(drain_backlogs(), 80 / 8);
     stop();
@@ -309,13 +323,26 @@ static void block_wake_up(void *ctx) {
     for (SET(is_in_wake_up, true); GET(is_in_wake_up);) sleep_us(1000);
 }
 
-/* The cancel hook keeps the timer thread busy, so the healthy worker has to wake the loop for its second batch of pages. */
+static int fetch_after_other_pages(void *ctx, uint64_t first, uint64_t last, size_t max, uint64_t bytes, qc_message *out, size_t *count) {
+    (void)ctx, (void)first, (void)last, (void)max, (void)bytes, (void)out;
+    wait_for_pages();
+    *count = QC_FETCH_STARTED;
+    return 0;
+}
+
+/* A page arrives during next_ready. The cancel hook keeps the timer thread busy, so the healthy worker has to wake the loop. */
 static void rule_a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group(void) {
     start_with_blocked_cancel_hook(20);
+    OK(qc_group_set_max_reads(loop->group, 1));
+    const qc_queue_id first = start_read("", 1);
     start_read("", 1);
-    CHECK_EQUAL(consume(wait_until_ready()), 1);
-    start_read("", 1);
-    wait_for_pages();
+    qc_queue_id slow = 0;
+    OK(qc_group_add_queue(loop->group, &(qc_store){sizeof(qc_store), NULL, fetch_after_other_pages, NULL}, NULL, &slow, NULL));
+    OK(qc_group_open(loop->group, slow, 1, 1));
+    CHECK_EQUAL(consume(slow), 0);
+    CHECK_EQUAL(wait_until_ready(), first);
+    CHECK_EQUAL(consume(first), 1);
+    OK(qc_group_set_max_reads(loop->group, 2));
     OK(qc_group_on_signal(loop->group, block_wake_up, NULL));
     CHECK_EQUAL(next_ready(), 0);
     while (!GET(is_in_wake_up)) sleep_us(1000);
@@ -342,22 +369,19 @@ static void a_fetch_that_answers_in_its_count_does_not_fail(void) {
 }
 
 /* Returns how often a queue with 200 messages is served while the page of another one waits. */
-static int turns_of_a_busy_queue(bool ticks) {
+static int turns_of_a_busy_queue(void) {
     start(1, NO_TIMEOUT_MS);
     const qc_queue_id busy = start_read("", 200);
     CHECK_EQUAL(consume(wait_until_ready()), 1);
     start_read("", 1);
     wait_for_pages();
-    if (ticks) OK(qc_group_tick(loop->group));
     int turns = 0;
     for (; wait_until_ready() == busy; ++turns) CHECK(consume(busy) > 0);
     stop();
     return turns;
 }
 
-static void a_queue_that_is_always_ready_does_not_hold_up_other_pages(void) { CHECK_AT_MOST(turns_of_a_busy_queue(false), 64); }
-
-static void rule_a_tick_begins_the_next_batch_of_pages(void) { CHECK_AT_MOST(turns_of_a_busy_queue(true), 1); }
+static void a_queue_that_is_always_ready_does_not_hold_up_other_pages(void) { CHECK_AT_MOST(turns_of_a_busy_queue(), 64); }
 
 int main(void) {
     bad_arguments_create_no_pool();
@@ -373,11 +397,11 @@ int main(void) {
     a_destroyed_pool_keeps_its_completed_pages_and_fails_later_reads();
     a_query_that_destroys_its_pool_does_not_deadlock();
     a_fast_store_does_not_keep_the_loop_from_its_sockets();
+    long_backlogs_do_not_keep_the_loop_from_its_sockets();
     a_slow_cancel_hook_does_not_hold_up_completed_pages();
     a_fetch_that_answers_in_its_count_does_not_fail();
     a_queue_that_is_always_ready_does_not_hold_up_other_pages();
-    RULE(rule_a_batch_has_only_the_pages_that_had_arrived_when_it_began());
-    RULE(rule_a_tick_begins_the_next_batch_of_pages());
+    RULE(rule_reads_in_line_start_once_the_ready_queues_are_served());
     RULE(rule_a_worker_that_has_hung_is_used_while_the_other_is_waking_a_group());
     return 0;
 }

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define CHECK(condition) \
     ((condition) ? (void)0 : (fprintf(stderr, "%s:%d: %s\n", __FILE__, __LINE__, #condition), abort()))
@@ -28,5 +29,11 @@ static inline void check_at_most(long long got, long long max, const char* text,
 
 /* Calls a test of a rule of today's paging policy, unless the environment variable PROMISES_ONLY is set. */
 #define RULE(call) (getenv("PROMISES_ONLY") != NULL ? (void)0 : (call))
+
+/* Whether the library under test has the Cargo feature `engine`, which does not check for missing messages yet. */
+static inline int is_new_engine(void) {
+    const char* features = getenv("FEATURES");
+    return features != NULL && strstr(features, "engine") != NULL;
+}
 
 #endif

@@ -50,7 +50,9 @@ class QueueStore : public queuecore::Store {
     void refuse_reads_beyond(Connections& of_store) {
         connections = &of_store;
         before_read = [this](Sequence /*first*/, std::size_t /*max_messages*/) {
-            if (!connections->has_free(world_.schedule.now())) throw StoreError{};
+            if (connections->has_free(world_.schedule.now())) return;
+            has_failed_read_ = true; // if next_ready has started the read, a later pull reports it
+            throw StoreError{};
         };
     }
 

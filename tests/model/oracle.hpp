@@ -382,7 +382,7 @@ class Oracle {
         tracker_->allow_beyond_pool(-body.excused_bytes);
     }
 
-    // The library can exceed its bound by a second message here. While a queue's backlog has uncommitted writes, it
+    // The group of 0.3.0 can exceed its bound by a second message here. While a queue's backlog has uncommitted writes, it
     // overlooks that it already caches its one message beyond the limit, and rereads a requeued one ahead of that.
     // Remove this exception together with the fault, which seed 190 of sent_model_overload shows.
     void excuse_reread(const qc_message& first_of_page) {
@@ -400,7 +400,7 @@ class Oracle {
             row.user = world_.next_body++;
             hand_over(row);
         }
-        if (world_.excuses_rereads && !page.empty()) excuse_reread(page.front());
+        if (world_.excuses_rereads && is_new_engine() == 0 && !page.empty()) excuse_reread(page.front());
         if (std::ranges::is_sorted(page, {}, &qc_message::sequence)) return;
         ++world_.totals.invalid_pages;
         note_failed_read();

@@ -217,6 +217,10 @@ impl Inbox {
         self.wake_up.set_callback(wake_up);
     }
 
+    pub fn has_any_ready(&self) -> bool {
+        sync::lock(&self.events).ready.listed() > 0
+    }
+
     pub fn has_ready(&self, slot: Slot) -> bool {
         sync::lock(&self.events).ready.contains(slot)
     }

@@ -25,7 +25,7 @@ use crate::cursor::Message;
 use crate::error::{Error, Result};
 use crate::group::QueueId;
 use crate::memory::Shared;
-use crate::sync::{Mutex, lock};
+use crate::sync::{AtomicU64, Mutex, lock};
 use std::mem::replace;
 
 // The reasons of `Error::ReadFailed`.
@@ -55,6 +55,8 @@ pub struct Slot<Q> {
     mailbox: Shared<Mailbox<QueueId>>,
     queue: QueueId,
     state: Mutex<State>,
+    /// The collector's batch that had the queue's last page. Only the group's thread uses it.
+    last_batch: AtomicU64,
 }
 
 enum State {

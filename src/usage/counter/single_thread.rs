@@ -300,6 +300,16 @@ impl Counter {
         (unit < 0 && !may_be_parked(slot) && self.epoch.load(Relaxed) == epoch).then(|| start + slot)
     }
 
+    /// Returns the usage plus any precharge. The result can be wrong while the owner changes.
+    #[cfg(feature = "engine")]
+    #[inline(always)]
+    pub(in crate::usage) fn estimate(&self) -> i64 {
+        match self.unit.load(Relaxed) {
+            0.. => self.total.load(Relaxed),
+            unit => self.range_start().wrapping_add(self.ownership.slots[slot_index(unit)].load(Relaxed)),
+        }
+    }
+
     /// Returns what `total` would be without an owner. The caller holds the counter's lock.
     pub(super) fn total_with_owner(&self, _: &State) -> i64 {
         match self.unit.load(Relaxed) {

@@ -10,6 +10,7 @@
 //! | `shortage.rs` | Who lacks memory, and how the groups learn of it | Groups |
 //! | `window_shrinking.rs` | When prefetch windows shrink for a large reservation | Cursors, `waiting/` |
 //! | `quotas.rs` | How many queues divide the quotas, and their weights | Groups |
+//! | `engine.rs` | The reserve's debts and turns, and wake-ups for free memory | The engine in `src/paging` |
 //! | `refusals.rs` | The sizes of reservations that were refused | `shortage.rs` |
 //!
 //! Some paging code has to live with the rest of the tracker. `waiting/` treats the requests of cursors
@@ -18,6 +19,8 @@
 //! `shortage.rs`, and `waiting/` reports new requests.
 
 mod abandoned_bytes;
+#[cfg(feature = "engine")]
+pub(super) mod engine;
 pub(super) mod quotas;
 mod refusals;
 pub(super) mod reserve_pool;

@@ -78,6 +78,8 @@ struct Pool {
     /// The claims to the quotas of the tracker that owns this pool (`quotas.rs`). They are stored here because only a
     /// tracker with queues below it has a pool, whereas a field of `Usage` would cost every queue a cache line.
     claims: SharedClaims,
+    #[cfg(feature = "engine")]
+    account: super::engine::SharedAccount,
 }
 
 /// Where a cursor reserves bytes.
@@ -222,6 +224,11 @@ impl PoolOwner {
         }
     }
 
+    #[cfg(feature = "engine")]
+    pub fn account(&self) -> &super::engine::SharedAccount {
+        &self.pool.account
+    }
+
     /// Updates the statistic of borrowed bytes at all levels, when borrowed messages enter or leave memory.
     pub fn count_borrowed(&self, change: i64) {
         for pool in self.parent.path().filter_map(|level| level.pool()) {
@@ -261,6 +268,8 @@ fn add_pool(level: &Shared<Usage>) -> Result<()> {
         abandoned: Abandoned::default(),
         grace_period: GracePeriod::new(),
         claims: SharedClaims::default(),
+        #[cfg(feature = "engine")]
+        account: Default::default(),
     };
     // Set the pool's limits before publishing it, or a cursor on another thread could borrow without a limit.
     pool.copy_settings(level);

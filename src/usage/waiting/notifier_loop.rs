@@ -75,6 +75,9 @@ impl Shared<Usage> {
                 locked = self.lock();
             }
             let Snapshot { usage, next } = self.update_bounds(&mut locked, None);
+            if locked.has_unannounced_request {
+                continue;
+            }
             // Draining the shards can reveal an excess release, which no thread has seen in `total`.
             if usage < 0 && !self.may_be_negative() {
                 drop(locked);
@@ -215,8 +218,18 @@ impl Usage {
                 None => Plan::without_lower_bound(usage, None),
             };
             next = plan.next;
+            let lower_bound = plan.lower_bound;
+            #[cfg(feature = "engine")]
+            let lower_bound = match locked.watchers_threshold {
+                0 => lower_bound,
+                threshold if usage >= threshold => lower_bound.max(threshold),
+                _ => {
+                    (locked.watchers_threshold, locked.has_unannounced_request) = (0, true);
+                    lower_bound
+                }
+            };
             Interest {
-                lower_bound: plan.lower_bound,
+                lower_bound,
                 first_bytes: locked.waiters.first_bytes(),
                 tracks_percent: locked.listener.is_some(),
             }

@@ -26,6 +26,10 @@ impl Shared<Usage> {
         if !(was_stopped && is_ending_all()) {
             self.end_all(Doom::Stop, |_| Some(Outcome::Stopped));
         }
+        #[cfg(feature = "engine")]
+        if !was_stopped {
+            self.call_watchers();
+        }
     }
 
     /// Changes the limit, and fails the broker's reservations that are now too large. The requests of cursors get
@@ -39,6 +43,7 @@ impl Shared<Usage> {
         self.counter.allowance.fetch_min(limit / 2, Relaxed);
         wakeups |= self.update_and_invalidate(&mut locked, None).1;
         self.cursors.note_new_limit();
+        locked.has_unannounced_request |= cfg!(feature = "engine");
         let changed_at = sync::next_number();
         drop(locked);
         self.run_wakeups(wakeups);
