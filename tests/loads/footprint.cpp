@@ -6,6 +6,18 @@ namespace {
 
 constexpr Bytes planned_when_busy = 9 * KiB;
 
+// A queue with a limit has a tracker of its own.
+TEST_CASE("idle_queues_with_trackers") {
+    constexpr Count queues = 2'000;
+    Broker broker(1'024 * MiB, 1);
+    queuecore::Store& store = broker.add();
+    qc_queue_options options{};
+    options.limit_bytes = MiB;
+    const Bytes heap = heap_bytes();
+    for (Count i = 0; i < queues; ++i) broker.first_group().add_queue(store, options);
+    expect({(heap_bytes() - heap) / queues, is_new_engine() ? Bytes{1'900} : Bytes{2'560}, "bytes per idle queue"});
+}
+
 // Each of many queues has had a burst, and is empty again.
 TEST_CASE("idle_queues_after_burst") {
     constexpr Count queues = 5'000;
