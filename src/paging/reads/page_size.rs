@@ -17,6 +17,8 @@ use crate::usage;
 const DEMAND_DIVISOR: u64 = 128;
 /// The credit may always add this fraction of the room for caches.
 const PROMPT_DIVISOR: u64 = 2;
+/// Without memory pressure, a queue's first page may reserve this fraction of the bytes up to that pressure.
+const FIRST_PAGE_DIVISOR: u64 = 2;
 /// A page is worth a read if it has this fraction of the bytes in flight.
 const WORTHWHILE_DIVISOR: u64 = 8;
 /// Out of turn, a queue may borrow until it holds `what is left / (2 + debtors / DEBTORS_PER_SHARE)`.
@@ -114,11 +116,14 @@ impl Scheduler {
             let shares_budget = self.reads.max_reads.is_none() && self.reads.running > 0;
             let share = if shares_budget { slot_bytes } else { u64::MAX };
             most = self.bytes_under_pressure(queue, usual, room).min(share);
-        } else if (self.reads.running < max_reads || queue.weight.usual_bytes().is_none())
-            && !queue.history.is_retry()
-        {
-            // The slack is for an unusually large message, or for a first page, whose sizes are a guess.
-            whole = whole.max(slot_bytes.min(queue.options.page_bytes));
+        } else if !queue.history.is_retry() {
+            // The slack is for an unusually large message. A first page needs more, because its sizes are a guess.
+            let slack = match queue.weight.usual_bytes() {
+                None => slot_bytes.max(room.calm as u64 / FIRST_PAGE_DIVISOR),
+                Some(_) if self.reads.running < max_reads => slot_bytes,
+                Some(_) => 0,
+            };
+            whole = whole.max(slack.min(queue.options.page_bytes));
         }
         let shortage = if room.caches > 0 { ReadCause::Quota } else { ReadCause::Memory };
         let bounds =
