@@ -19,6 +19,8 @@ const DEMAND_DIVISOR: u64 = 128;
 const PROMPT_DIVISOR: u64 = 2;
 /// Without memory pressure, a queue's first page may reserve this fraction of the bytes up to that pressure.
 const FIRST_PAGE_DIVISOR: u64 = 2;
+/// The sizes of a few messages vary too much to trust their average, so a page has room for this many more.
+const SLACK_MESSAGES: u64 = 4;
 /// A page is worth a read if it has this fraction of the bytes in flight.
 const WORTHWHILE_DIVISOR: u64 = 8;
 /// Out of turn, a queue may borrow until it holds `what is left / (2 + debtors / DEBTORS_PER_SHARE)`.
@@ -110,7 +112,8 @@ impl Scheduler {
         let (usual, max_reads) = (self.usual_bytes(queue, query), Reads::default_max_reads(room));
         let slot_bytes = room.read_budget / max_reads;
         let expected = query.range.count.min(queue.max_messages() as u64) * (usual + usual / 4);
-        let mut whole = expected.min(queue.options.page_bytes);
+        let mut whole =
+            (expected + SLACK_MESSAGES * usual.max(DEFAULT_MESSAGE_BYTES)).min(queue.options.page_bytes);
         let mut most = u64::MAX;
         if room.calm <= 0 {
             let shares_budget = self.reads.max_reads.is_none() && self.reads.running > 0;
