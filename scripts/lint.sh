@@ -11,12 +11,18 @@ echo "format" && cargo fmt --all --check
 rustfmt --edition 2024 --check fuzz/stomp.rs
 echo "C and C++ format" && scripts/format-cpp.sh --check
 echo "clippy" && cargo clippy --workspace --all-targets --features async --locked --quiet -- -D warnings
+echo "clippy with the engine" && cargo clippy --all-targets --features 'async engine' --locked --quiet -- -D warnings
 # In the workspace, the features are unified, so the build without the C API needs its own check.
 echo "clippy without features" && cargo clippy --no-default-features --locked --quiet -- -D warnings
 echo "clippy for loom" &&
-    RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
-        cargo clippy --lib --profile test --locked --quiet -- -D warnings
-echo "API docs" && RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features async --locked --quiet
+    for features in '' engine; do
+        RUSTFLAGS="--cfg loom" CARGO_TARGET_DIR="$target/loom" \
+            cargo clippy --lib --profile test --features "$features" --locked --quiet -- -D warnings
+    done
+echo "API docs" &&
+    for features in 'async engine' async; do
+        RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --document-private-items --features "$features" --locked --quiet
+    done
 echo "shell scripts" && sources '*.sh' | xargs shellcheck -x .ci/run
 # Debian and Ubuntu do not package actionlint.
 PATH=$PATH:$target/actionlint/bin

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""run.py [NUMBER...]: makes each change of mutants.txt in a copy of the sources, and says which test notices it.
+"""run.py [NUMBER...|engine]: makes each change of mutants.txt in a copy of the sources, and says which test notices it.
 The changes of the other files follow, which loads or specific tests must notice: a digest would not show that anybody
-is worse off.
+is worse off. `engine` selects the changes of engine.txt.
 """
 import os
 import re
@@ -49,12 +49,18 @@ def c_test(name: str) -> Test:
                         " && LD_LIBRARY_PATH=target/debug timeout 60 target/c-test")
 
 
-def loads(selection: str, variables: str = "") -> Test:
+def loads(selection: str, variables: str = "", features: str = "") -> Test:
     """The library does not check its invariants after each call here, because that takes most of a workload's time."""
     profile = " ".join(f"--config 'profile.dev.{setting}'" for setting in ("opt-level=1", "debug-assertions=false", "debug=false"))
-    return Test(f"cargo rustc --lib --crate-type cdylib {profile} --locked --quiet --target-dir target/unchecked"
-                " && scripts/link-soname.sh target/unchecked/debug",
+    return Test(f"cargo rustc --lib --crate-type cdylib {profile} --features '{features}' --locked --quiet"
+                " --target-dir target/unchecked && scripts/link-soname.sh target/unchecked/debug",
                 f"LD_LIBRARY_PATH=target/unchecked/debug {variables} {SIMULATIONS}/loads --timeout=60 {selection}")
+
+
+def engine_workload(line: str) -> dict[str, Test]:
+    """A line of engine.txt ends with the workload that must break a promise."""
+    name = line.split("##")[3].strip()
+    return {f"{name} with the engine": loads(f"--test-case={name}", "FEATURES=engine PROMISES_ONLY=1", "engine")}
 
 
 REPLAY = f"LD_LIBRARY_PATH=target/debug TEST_SCALE=full timeout 600 {SIMULATIONS}/model rule_paging_decisions"
@@ -109,7 +115,7 @@ def first_failing_test(tests: dict[str, Test]) -> str | None:
 
 def try_mutant(line: str, tests: dict[str, Test]) -> str | None:
     """Returns the test that notices it."""
-    name, old, new = (part.strip() for part in line.split("##"))
+    name, old, new = (part.strip() for part in line.split("##")[:3])
     file = COPY / "src" / name
     original = file.read_text()
     if original.count(old) != 1:
@@ -120,17 +126,21 @@ def try_mutant(line: str, tests: dict[str, Test]) -> str | None:
     return test
 
 
+def changes_in(name: str) -> list[str]:
+    return [line for line in (TOP / "tests/mutants" / name).read_text().splitlines() if not line.startswith("#")]
+
+
 def main() -> int:
     for stop in (signal.SIGTERM, signal.SIGHUP):  # exit through the cleanup in passes(), which stops the running test
         if signal.getsignal(stop) != signal.SIG_IGN:  # as under nohup
             signal.signal(stop, signal.default_int_handler)
-    mutants = [
-        (line, tests)
-        for name, tests in TESTS_OF_FILE.items()
-        for line in (TOP / "tests/mutants" / name).read_text().splitlines()
-        if not line.startswith("#")
-    ]
-    numbers = [int(word) for word in sys.argv[1:]] or list(range(1, len(mutants) + 1))
+    mutants = [(line, tests) for name, tests in TESTS_OF_FILE.items() for line in changes_in(name)]
+    mutants += [(line, engine_workload(line)) for line in changes_in("engine.txt")]
+    numbers = list(range(1, len(mutants) + 1))
+    if sys.argv[1:] == ["engine"]:
+        numbers = numbers[-len(changes_in("engine.txt")):]
+    elif sys.argv[1:]:
+        numbers = [int(word) for word in sys.argv[1:]]
     subprocess.run([TOP / "scripts/install-deps.sh", "doctest", "mutants"], check=True)
     subprocess.run(["make", "build"], cwd=TOP, check=True)
     subprocess.run([TOP / "scripts/build-cmake.sh", "tests", "test-build", "-DSIMULATIONS=ON", "--", "loads", "model"], check=True)
