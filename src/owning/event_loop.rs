@@ -33,7 +33,8 @@ impl<S: Store> Group<S> {
     /// which otherwise only [`fail_read`](Group::fail_read) does. It evicts cached messages and releases sent bodies
     /// whose memory is needed elsewhere. It calls [`Store::read`] for the queues whose turn at the [read
     /// limit](Group::set_max_reads) has come; an error or panic in such a read surfaces in that queue's pull. While
-    /// queues are ready, it delays those reads by up to a tick, because undelivered pages shorten later ones.
+    /// queues are ready, it delays those reads by up to 16 calls for each finished page, because undelivered pages
+    /// shorten later ones.
     ///
     /// # Panics
     /// If a body's destructor panics while a deferred page is discarded, for example because its queue was removed.

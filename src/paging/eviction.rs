@@ -202,7 +202,7 @@ impl Scheduler {
 }
 
 impl<S: Store> Group<S> {
-    /// Evicts as far as the allowances demand, however long that takes if a reservation is waiting. The allowances
+    /// Evicts as far as the allowances demand, with no limit on the bodies if a reservation is waiting. The allowances
     /// count on the reserve, so the caches that are still in that reservation's way then borrow their bytes.
     pub(super) fn serve_producers(&mut self) {
         let budget = self.scheduler.budget.bodies;

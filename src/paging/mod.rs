@@ -39,7 +39,7 @@
 //    queue. A queue without consumers also loses one that holds up a notification.
 // 14. **Read slots.** Reads wait for a slot in FIFO order. From 70 %, they share a quarter of the limit by default, and
 //    eight may run during an outage. A finished page is delivered before the next waiting read starts, unless that
-//    takes 16 calls of `next_ready` or a tick.
+//    takes 16 calls of `next_ready`.
 // 15. **Read-ahead** loads only a whole page, within the allowance, and not within 100 ticks of a producer's shortage.
 //
 // # Invariants

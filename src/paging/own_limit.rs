@@ -61,6 +61,7 @@ impl<S: Store> Queue<S> {
             return true;
         }
         if used > self.account.message_bytes {
+            let threshold = if self.messages.counts.has_bodies() { threshold } else { mark };
             self.account.usage.call_watchers_below(threshold as i64);
         }
         false

@@ -4,9 +4,10 @@
 //! limit. A debt belongs to the queue and not to a message, so any bytes that the queue releases repay it first.
 //!
 //! # Why batches complete
-//! The first half of the reserve goes to waiting queues in FIFO order, and nothing else counts there. A queue owes no
-//! more than it holds, and each acknowledgement repays some of that. The first half therefore keeps regaining room,
-//! unless stalled consumers and unfinished batches fill it.
+//! The first half of the reserve goes to waiting queues in FIFO order, and caches borrow there only while no queue
+//! waits. A queue owes no more than it holds, each acknowledgement repays some of that, and a review evicts an idle cache
+//! that is in the way. The first half therefore keeps regaining room, unless stalled consumers and unfinished batches
+//! fill it.
 //!
 //! # Invariant
 //! A group adds a loan to `SharedAccount::lent` before it uses it, and takes it back if that exceeds the reserve.

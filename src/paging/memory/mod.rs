@@ -87,6 +87,8 @@ struct Level {
     pool: PoolOwner,
     /// The free bytes that a producer needs here, if evictions can provide them.
     needed: i64,
+    /// The group's part of `SharedAccount::held`.
+    held: i64,
 }
 
 impl Level {
@@ -136,7 +138,7 @@ impl Memory {
         reserve(&mut levels, parent.path().count())?;
         for usage in parent.path() {
             let producers = Producers::new(usage, inbox, Event::Shortage)?;
-            levels.push(Level { producers, pool: PoolOwner::new(usage)?, needed: 0 });
+            levels.push(Level { producers, pool: PoolOwner::new(usage)?, needed: 0, held: 0 });
         }
         parent.count_group(true);
         Ok(Memory {

@@ -48,6 +48,7 @@ use crate::memory::Heap;
 use crate::sync;
 use allocator_api2::vec::Vec;
 
+const DEFAULT_PAGE_BYTES: u64 = 1 << 20;
 /// The default limit allows this many reads even in a small broker, with smaller pages.
 const MIN_DEFAULT_READS: u64 = 8;
 /// If the line at the default limit has not moved for this many ticks, the reads in progress lose their slots.
@@ -160,9 +161,9 @@ impl Reads {
         self.lines.first(FOR_MEMORY).or(self.lines.first(OVERSIZED)).is_some()
     }
 
-    /// As many reads as the budget has room for, if each reserves a default page of 1 MiB.
+    /// As many reads as the budget has room for, if each reserves a default page.
     fn default_max_reads(room: &Room) -> u64 {
-        (room.read_budget >> 20).max(MIN_DEFAULT_READS)
+        (room.read_budget / DEFAULT_PAGE_BYTES).max(MIN_DEFAULT_READS)
     }
 
     pub fn check_invariants<'a, S: Store + 'a>(&self, queues: impl Iterator<Item = &'a Queue<S>>) {
@@ -218,7 +219,7 @@ impl Scheduler {
                 self.memory.give_up_turn(old.ticket());
             }
             if old.line() == Some(OVERSIZED) {
-                self.memory.end_hold();
+                self.memory.end_hold(queue.account.reserved_bytes > 0);
             }
             self.has_work |= self.reads.has_starved();
         }

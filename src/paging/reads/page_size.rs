@@ -7,7 +7,7 @@ use super::super::messages::Query;
 use super::super::queue::Queue;
 use super::super::scheduler::Scheduler;
 use super::super::weight::DEFAULT_MESSAGE_BYTES;
-use super::{FOR_MEMORY, MIN_DEFAULT_READS, Read, Reads};
+use super::{DEFAULT_PAGE_BYTES, FOR_MEMORY, MIN_DEFAULT_READS, Read, Reads};
 use crate::cursor::{ReadCause, Store};
 use crate::error::Error;
 use crate::usage;
@@ -122,7 +122,7 @@ impl Scheduler {
         } else if !queue.history.is_retry() {
             // The slack is for an unusually large message. A first page needs more, because its sizes are a guess.
             let slack = match queue.weight.usual_bytes() {
-                None => slot_bytes.max(room.calm as u64 / FIRST_PAGE_DIVISOR),
+                None => slot_bytes.max((room.calm as u64 / FIRST_PAGE_DIVISOR).min(DEFAULT_PAGE_BYTES)),
                 Some(_) if self.reads.running < max_reads => slot_bytes,
                 Some(_) => 0,
             };
