@@ -66,7 +66,9 @@ impl Scheduler {
         {
             self.release_sent(queue);
         }
-        self.memory.refinance(&mut queue.account);
+        if queue.account.debt() > 0 {
+            self.memory.refinance(&mut queue.account);
+        }
         let cached_bytes = queue.messages.counts.cached_bytes;
         if is_idle
             && cached_bytes > 0

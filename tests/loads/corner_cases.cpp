@@ -144,6 +144,24 @@ TEST_CASE("large_message_with_hard_limit_does_not_starve_beside_busy_queues") {
     expect({broker.outcome({&queue}).counts.longest_wait / millisecond, 5'000, "ms of waiting"});
 }
 
+// The queue keeps reading the message, because its store may have expired it. Its neighbour needs a window of 20 %.
+TEST_CASE("message_that_never_fits_does_not_throttle_a_neighbour") {
+    constexpr Bytes limit = 8 * MiB;
+    constexpr Count window = 100;
+    constexpr Count ticks = 2'000;
+    Broker broker(limit, 1);
+    broker.memory.increase(limit * 30 / 100);
+    Queue& busy = broker.add({limit / 5 / window}, window * (ticks + 100));
+    busy.stall(window);
+    broker.world.schedule.every(tick, [&] { busy.acknowledge_oldest(busy.table.in_flight()); });
+
+    broker.world.queue_options.hard_limit = 1;
+    broker.world.queue_options.store_expires_rows = 1;
+    broker.add({limit * 80 / 100}, 1).stall(1);
+    broker.run(ticks * tick);
+    expect({window * ticks - std::min(window * ticks, busy.counts.acknowledged), window * ticks / 4, "messages missed"});
+}
+
 // ---- Reads without memory pressure
 
 // A few messages arrive during each read. Their sequence numbers span more than a page, but the queue has caught up.

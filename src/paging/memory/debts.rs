@@ -5,9 +5,9 @@
 //!
 //! # Why batches complete
 //! The first half of the reserve goes to waiting queues in FIFO order, and caches borrow there only while no queue
-//! waits. A queue owes no more than it holds, each acknowledgement repays some of that, and a review evicts an idle cache
-//! that is in the way. The first half therefore keeps regaining room, unless stalled consumers and unfinished batches
-//! fill it.
+//! waits. A queue owes no more than it holds, each acknowledgement repays some of that, and a review evicts an idle
+//! cache that is in the way. The first half therefore keeps regaining room, unless stalled consumers and unfinished
+//! batches fill it.
 //!
 //! # Invariant
 //! A group adds a loan to `SharedAccount::lent` before it uses it, and takes it back if that exceeds the reserve.
@@ -228,7 +228,7 @@ impl Memory {
 
     /// Moves debt to free bytes, because hung consumers would never repay it.
     pub fn refinance(&mut self, account: &mut Account) {
-        if account.debt() > 0 && !self.has_shortage {
+        if !self.has_shortage {
             let bytes = self.room().free.min(account.debt() as i64);
             if bytes > 0 && self.parent.reserve_for_cache(bytes) {
                 self.repay(account, bytes as u64);

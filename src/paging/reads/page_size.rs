@@ -14,7 +14,7 @@ use crate::usage;
 
 /// The credit of waiting consumers may add the remaining bytes, divided among the readers, to a page. This caps that
 /// divisor.
-const DEMAND_DIVISOR: u64 = 128;
+const DEMAND_DIVISOR: u64 = 32;
 /// The credit may always add this fraction of the room for caches.
 const PROMPT_DIVISOR: u64 = 2;
 /// Without memory pressure, a queue's first page may reserve this fraction of the bytes up to that pressure.
