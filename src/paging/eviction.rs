@@ -170,6 +170,20 @@ impl Scheduler {
             || queue.read.lacks_memory()
     }
 
+    /// Frees up to `missing` of a queue's bytes at the parents, and returns how many that were. Only a cache with
+    /// consumers borrows for that, because no other would repay its debt.
+    fn make_way<S: Store>(&mut self, queue: &mut Queue<S>, missing: u64) -> u64 {
+        let unborrowed =
+            |queue: &Queue<S>| queue.messages.counts.reclaimable_bytes().saturating_sub(queue.account.debt());
+        let before = unborrowed(queue);
+        if queue.consumers.are_present || queue.awaited_bytes() > 0 {
+            self.memory.move_to_reserve(&mut queue.account, before.min(missing));
+        } else if before > 0 {
+            self.evict_bytes(queue, queue.account.debt() + missing, 0);
+        }
+        before - unborrowed(queue)
+    }
+
     /// Evicts from a queue if it has more than `TOLERANCE` allowances, and corrects its rank.
     fn evict_beyond_allowance<S: Store>(&mut self, queue: &mut Queue<S>, room: &Room) {
         let awaited = queue.awaited_bytes();
@@ -203,7 +217,7 @@ impl Scheduler {
 
 impl<S: Store> Group<S> {
     /// Evicts as far as the allowances demand, with no limit on the bodies if a reservation is waiting. The allowances
-    /// count on the reserve, so the caches that are still in that reservation's way then borrow their bytes.
+    /// count on the reserve, so the caches that are still in that reservation's way then make way.
     pub(super) fn serve_producers(&mut self) {
         let budget = self.scheduler.budget.bodies;
         if !self.scheduler.memory.has_reservation {
@@ -217,12 +231,13 @@ impl<S: Store> Group<S> {
         if !scheduler.memory.may_borrow_for_reservation(&room) || scheduler.reads.has_starved() {
             return;
         }
-        let mut missing = room.missing as u64;
-        let slots = std::iter::successors(scheduler.reviews.first(0), |slot| scheduler.reviews.after(*slot));
-        for slot in slots.take(MAX_STEPS) {
-            let Some(queue) = self.queues.at(slot).filter(|_| missing > 0) else { break };
-            let unborrowed = queue.messages.counts.reclaimable_bytes().saturating_sub(queue.account.debt());
-            missing -= scheduler.memory.move_to_reserve(&mut queue.account, unborrowed.min(missing));
+        let (mut missing, mut next) = (room.missing as u64, scheduler.reviews.first(0));
+        for _ in 0..MAX_STEPS {
+            let Some(queue) = next.and_then(|slot| self.queues.at(slot)).filter(|_| missing > 0) else {
+                break;
+            };
+            next = scheduler.reviews.after(queue.slot());
+            missing = missing.saturating_sub(scheduler.make_way(queue, missing));
         }
         scheduler.memory.ask_producers(false);
     }

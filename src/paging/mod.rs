@@ -27,9 +27,9 @@
 // 9. **Turns.** Queues wait for memory in FIFO order, also across groups. A message that exceeds the first half of the
 //    reserve waits aside, and gets its bytes as a large reservation does.
 // 10. **Producers.** A request that evictions can satisfy lowers all thresholds to the usage at which it fits, and the
-//    caches that remain in a reservation's way borrow their bytes. Reads leave the first waiting reservation its bytes,
-//    and after its grace period, a large one gets most of each acknowledgement. A notification that only paging holds
-//    up is completed after 250 ticks.
+//    caches that remain in a reservation's way borrow their bytes, or are evicted if they have no consumers. Reads leave
+//    the first waiting reservation its bytes, and after its grace period, a large one gets most of each acknowledgement.
+//    A notification that only paging holds up is completed after 250 ticks.
 // 11. **A queue's own limit.** Caching and reading stop at the high-water mark, but a page that starts below it may
 //    fill the limit. The queue evicts its own cache for the producers there.
 // 12. **Sent bodies** are released from the reclaim percentage. A queue that has requeued within 1,000 ticks keeps them

@@ -67,6 +67,10 @@ pub struct Room {
 }
 
 impl Room {
+    pub fn is_unlimited(&self) -> bool {
+        self.limit == UNLIMITED
+    }
+
     pub fn half_of_reserve(&self) -> i64 {
         percent_of(self.limit, HALF_RESERVE_PERCENT)
     }

@@ -84,6 +84,10 @@ impl Scheduler {
     /// Returns where a queue may take `bytes` from. Free memory and the first half of the reserve go to starved queues
     /// in FIFO order. While that half has a byte left, it lends at least `least`.
     pub fn offer<S: Store>(&self, queue: &Queue<S>, bytes: u64, least: i64, room: &Room) -> Offer {
+        if room.is_unlimited() {
+            // A limit that is set later would not see a debt.
+            return Offer::without_loan(room.free);
+        }
         let has_turn = self.reads.lines.first(FOR_MEMORY).is_none_or(|first| first == queue.slot());
         let free = if has_turn { room.free.max(0) } else { 0 };
         let in_turn =
