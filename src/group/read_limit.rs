@@ -93,7 +93,7 @@ pub struct ReadLimit {
     queues: Lists<1>,
     /// For each queue in line, the messages that its last pull has asked for.
     credits: Vec<u32, Heap>,
-    /// For how many calls of `next_ready` the ready queues still come before the line.
+    /// For how many calls of `next_ready` the ready queues still come before the waiting reads.
     delay: u64,
 }
 
@@ -313,7 +313,7 @@ impl<S: Store> Group<S> {
         })
     }
 
-    /// Ready queues come first for a while, because undelivered pages shorten later ones. Returns whether they do.
+    /// Returns whether it has delayed the waiting reads. Ready queues come first, as undelivered pages shorten later ones.
     #[inline(never)]
     pub(super) fn start_or_delay_reads(&mut self) -> bool {
         self.read_limit.delay = self.read_limit.delay.saturating_sub(1);

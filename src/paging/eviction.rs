@@ -216,8 +216,8 @@ impl Scheduler {
 }
 
 impl<S: Store> Group<S> {
-    /// Evicts as far as the allowances demand, with no limit on the bodies if a reservation is waiting. The allowances
-    /// count on the reserve, so the caches that are still in that reservation's way then make way.
+    /// Evicts as far as the allowances demand, with no limit on the bodies if a reservation is waiting. If that
+    /// reservation still lacks bytes, the remaining caches move them to the reserve, or are evicted.
     pub(super) fn serve_producers(&mut self) {
         let budget = self.scheduler.budget.bodies;
         if !self.scheduler.memory.has_reservation {

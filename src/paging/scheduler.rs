@@ -48,7 +48,7 @@ pub struct Scheduler {
     /// The queues that the next tick has to look at.
     pub reminders: Lists<1>,
     pub inbox: Shared<Inbox>,
-    /// The inbox's wake-up, which this reaches with one load less.
+    /// A second reference to the inbox's wake-up, which saves a load in each call.
     pub wake_up: Shared<WakeUp>,
     pub counters: Shared<Counters>,
     pub budget: Budget,

@@ -39,7 +39,8 @@ pub struct ReadHistory {
     /// The most messages for the next read, which failures lower.
     pub page_messages: usize,
     has_failed: bool,
-    /// Whether a review has found the queue waiting for memory.
+    /// Whether a review has found the queue waiting for memory. It then asks the parents for a larger page, and at its
+    /// own limit, it resumes as soon as one message fits.
     pub is_overdue: bool,
     /// The tick in which the queue last asked for the bytes of an oversized message.
     pub asked_at: u64,

@@ -129,7 +129,7 @@ pub struct Reads {
     free_turns: u64,
     /// Whether `next_ready` has ever started a read in line. A broker that only pulls on a timer may never call it.
     is_line_served: bool,
-    /// For how many calls of `next_ready` the ready queues still come before the line.
+    /// For how many calls of `next_ready` the ready queues still come before the waiting reads.
     pub delay: u64,
     /// The average size in the last page, for queues that have not seen a message yet.
     usual_bytes: u64,
