@@ -30,8 +30,8 @@ excluded='^(blazingmq|backlog|chrono_history|common|dedup|field_cases|first_use|
 skipped=()
 [[ ${TEST_SCALE:-} == full ]] || excluded+='|\+ahead$'
 if [[ ${FEATURES:-} == *engine* ]]; then
-    # The engine in src/paging has neither the check for missing messages nor bare cursors yet.
-    excluded+='|missing|skipped_rows|lost_file|a_bare_cursor_and_its_neighbouring_groups'
+    # The engine in src/paging has no bare cursors yet.
+    excluded+='|a_bare_cursor_and_its_neighbouring_groups'
 else
     excluded+='|\.engine_'
 fi

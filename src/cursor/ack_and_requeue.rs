@@ -52,5 +52,8 @@ impl<S: Store> Cursor<S> {
             self.read_state.forget_refused();
             self.account.release(returned.overhead_bytes);
         }
+        if self.removed_through > 0 {
+            self.drop_removed_entries();
+        }
     }
 }

@@ -46,6 +46,9 @@ impl<S: Store> Cursor<S> {
         {
             self.read_state.keep_failure(error);
         }
+        if self.read_state.current().is_none() {
+            self.cut_backlog();
+        }
         if self.consumers.have_left() {
             self.evict_after_departure();
         }

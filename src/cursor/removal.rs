@@ -39,6 +39,52 @@ impl<S: Store> Cursor<S> {
         })
     }
 
+    /// Removes all messages up to `sequence`. Those in flight stay until they are acknowledged or returned.
+    pub(crate) fn remove_through(&mut self, sequence: u64) {
+        self.call(Notify::IfReady, |cursor| {
+            let (after, last) = (cursor.removed_through, sequence.min(cursor.backlog.end().previous));
+            if last <= after {
+                return;
+            }
+            cursor.removed_through = last;
+            cursor.ledger.note_removed_through(after + 1, last, &cursor.backlog);
+            cursor.drop_removed_entries();
+            cursor.withdraw(Span { after: 0, last });
+            // A read in progress relies on the start of the backlog, so the span filters its page instead.
+            if !cursor.withdrawn.contains(last) && last >= cursor.backlog.first_sequence() {
+                cursor.read_state.invalidate();
+            } else if cursor.read_state.current().is_some() {
+                return;
+            }
+            cursor.cut_backlog();
+        });
+    }
+
+    /// Drops the cached and the evicted messages that `remove_through` covers.
+    pub(super) fn drop_removed_entries(&mut self) {
+        while let sequence = self.cache.first_cached()
+            && sequence <= self.removed_through
+        {
+            self.forget_removed(sequence);
+        }
+        self.cache.forget_evicted(0, self.removed_through + 1);
+        if self.read_state.refused().is_some_and(|refused| refused.sequence.get() <= self.removed_through) {
+            self.forget_sizes();
+        }
+    }
+
+    /// Drops the part of the backlog that `remove_through` covers.
+    pub(super) fn cut_backlog(&mut self) {
+        if self.backlog.first_sequence() <= self.removed_through {
+            self.backlog.remove_before(self.removed_through + 1);
+            self.diagnosis.forget_previous_page();
+            self.trim_withdrawn();
+            if self.backlog.is_empty() {
+                self.forget_sizes();
+            }
+        }
+    }
+
     /// Purges the messages that are neither in flight nor uncommitted. Call it before you delete their rows. See
     /// [`owning::Group::clear`](crate::owning::Group::clear).
     pub fn clear(&mut self) {

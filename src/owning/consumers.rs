@@ -34,6 +34,7 @@ impl<S: Store> Group<S> {
     /// - [`PullError::Group`] with one of these errors:
     ///   - [`Error::BadPage`] if the store added a message out of order, or below the page's range.
     ///   - [`Error::Missing`] if the store keeps leaving out messages: see [`skip_missing`](Group::skip_missing).
+    ///   - [`Error::OutOfOrder`] if the next messages are some that the store had skipped, and that come late.
     ///   - [`Error::LateRemovals`] if the queue keeps waiting for late calls of `remove_message`.
     ///   - [`Error::Invalid`] if the store added a message of 2^32 bytes or more.
     ///   - [`Error::Timeout`] if the query exceeded the timeout of its [read pool](super::read_pool).

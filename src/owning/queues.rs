@@ -144,7 +144,7 @@ impl<S: Store> Group<S> {
 
     /// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
     ///
-    /// A queue never moves past messages that its store has provably left out of a page. It reads the gap again, and
+    /// A queue stops at messages that its store has provably left out of a page. It reads the gap again, and
     /// then fails a pull with [`Error::Missing`] about once per 100 ticks, until the rows reappear or you report them
     /// with [`remove_message`](Group::remove_message). Call this instead once you know that the rows are permanently
     /// lost, typically on an operator's command. A store that expires rows by itself needs the option

@@ -12,8 +12,8 @@ use crate::group::QueueId;
 impl<S: Store> Group<S> {
     /// Removes one message from a queue without acknowledging it, for example because it has expired.
     ///
-    /// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later
-    /// read would deliver the message, even if it is cached now. If a read in progress has already loaded the row, the
+    /// The row of a committed message must be deleted first. The queue may forget such a removal, so a later
+    /// read could deliver the message, even if it is cached now. If a read in progress has already loaded the row, the
     /// queue drops it from that page.
     ///
     /// If the message is cached or in flight, its body is dropped on the calling thread and its memory is released. A
@@ -32,6 +32,26 @@ impl<S: Store> Group<S> {
     pub fn remove_message(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
         let unsent = self.raw.remove_message(queue, sequence)?;
         Ok(drop(unsent.and_then(|message| self.take_body(message))))
+    }
+
+    /// Removes all messages up to and including `sequence`, to expire them by age, to drop the oldest ones or to drop a
+    /// log segment.
+    ///
+    /// Call it before you delete their rows. No later read asks for those, so the queue neither waits for the delete nor
+    /// scans what it leaves behind. The call drops the cached bodies on the calling thread, but takes the same time
+    /// however many messages are only in the store. `sequence` need not be a message. If it is above the newest one, it
+    /// stands for that one, so the call never hides a message that you push or open later.
+    ///
+    /// A message in flight stays so, and [`ack`](Group::ack) works as usual. If you return it to the queue instead, it
+    /// is dropped, so you may delete its row with the others.
+    ///
+    /// An uncommitted message is removed too, but you must still call [`committed`](Group::committed) or
+    /// [`aborted`](Group::aborted). Delete its row once that write has ended, or it will reappear after a restart.
+    ///
+    /// # Errors
+    /// [`Error::Misuse`] if the queue was removed or belongs to another group.
+    pub fn remove_through(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.raw.remove_through(queue, sequence)
     }
 
     /// Purges a queue of its cached messages and its backlog, keeping the messages that are in flight or uncommitted.

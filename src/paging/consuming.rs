@@ -75,6 +75,9 @@ impl<S: Store> Group<S> {
             deliver(message);
         }
         if count == 0 {
+            if queue.messages.counts.requeued > 0 {
+                scheduler.report_late(queue)?;
+            }
             scheduler.note_empty_pull(queue);
         } else {
             scheduler.set_wait(queue, None);
@@ -103,8 +106,10 @@ impl<S: Store> Group<S> {
             queue,
             #[inline(always)]
             |scheduler, queue| {
-                let (state, size_bytes, message) =
-                    queue.messages.ack(sequence).ok_or(not_in_flight(sequence))?;
+                let Some((state, size_bytes, message)) = queue.messages.ack(sequence) else {
+                    scheduler.note_late_ack(queue, sequence);
+                    return Err(not_in_flight(sequence));
+                };
                 match state {
                     State::Sent => scheduler.memory.sent_bytes -= size_bytes,
                     State::Unsent => scheduler.memory.unsent_bytes -= size_bytes,
@@ -253,6 +258,14 @@ impl Scheduler {
     fn note_empty_pull<S: Store>(&mut self, queue: &mut Queue<S>) {
         self.set_wait(queue, Some(queue.reason_to_wait()));
         queue.consumers.was_empty = true;
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn note_late_ack<S: Store>(&mut self, queue: &mut Queue<S>, sequence: u64) {
+        queue.messages.excuse(sequence);
+        self.follow_gaps(queue);
+        self.report(queue);
     }
 
     #[inline(never)]

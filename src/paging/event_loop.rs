@@ -154,7 +154,8 @@ impl<S: Store> Group<S> {
                 queue.consumers.report = Report::Wanted;
                 scheduler.report(queue);
             }
-            if scheduler.expire_unused_page(queue) | scheduler.serve_own_producers(queue, true) {
+            let is_pausing = scheduler.tick_pause(queue);
+            if is_pausing | scheduler.expire_unused_page(queue) | scheduler.serve_own_producers(queue, true) {
                 scheduler.reminders.push(0, queue.slot());
             }
         }

@@ -5,6 +5,7 @@ use super::lists::Slot;
 use super::memory::{Account, Producers};
 use super::queue::{Queue, Report};
 use super::queue_ids::QueueTable;
+use super::reads::Read;
 use super::scheduler::Scheduler;
 use super::{QueueId, QueueOptions};
 #[cfg(doc)]
@@ -44,7 +45,8 @@ const MAX_CHECKED_QUEUES: usize = 16;
 /// | `pull` | [`Store::fetch`] of its queue, and [`Store::discard`] of any queue |
 /// | `next_ready` | `fetch` and `discard` of any queue |
 /// | `tick` | `discard` of any queue |
-/// | `committed`, `aborted`, `fetched`, `sent`, `release_body`, `remove_message`, `clear`, `skip_missing`, `remove_queue` | `discard` of its queue |
+/// | `committed`, `aborted`, `fetched`, `sent`, `release_body`, `remove_message`, `remove_through`, `clear`, `skip_missing`, `remove_queue` | `discard` of its queue |
+/// | `requeue`, `requeue_all`, `put_back`, `consumers_left` | `discard` of its queue, for messages that `remove_through` has covered |
 ///
 /// Unlike in the owning group, a panic in a `Store` method or in the closure of `pull` unwinds out of the call that has
 /// run it, and does not count as a failed read, so repeat an interrupted pull yourself. After a panic in `discard`,
@@ -322,7 +324,8 @@ impl<S: Store> Group<S> {
             }
             // 3
             let needs_review = counts.reclaimable_bytes() > 0 || queue.read.lacks_memory();
-            assert!(!needs_review || scheduler.reviews.contains(slot), "memory would never be reclaimed");
+            let needs_review = needs_review || counts.gaps > 0 || matches!(queue.read, Read::Paused);
+            assert!(!needs_review || scheduler.reviews.contains(slot), "the queue would never be reviewed");
         }
         if self.queues.count() <= MAX_CHECKED_QUEUES {
             // 4
@@ -331,6 +334,9 @@ impl<S: Store> Group<S> {
             assert_eq!(scheduler.memory.unsent_bytes, sum(|queue| queue.messages.counts.unsent_bytes));
             assert_eq!(scheduler.memory.sent_bytes, sum(|queue| queue.messages.counts.sent_bytes));
             assert_eq!(scheduler.counters.reading.get(), sum(|queue| queue.is_reading.into()));
+            assert_eq!(scheduler.counters.missing.get(), sum(Queue::missing_messages));
+            assert_eq!(scheduler.gaps.remembered.lasting, sum(|queue| queue.remembered.lasting.into()));
+            assert_eq!(scheduler.gaps.remembered.brief, sum(|queue| queue.remembered.brief.into()));
             scheduler.memory.check_invariants(self.queues.iter().map(|queue| &queue.account));
             scheduler.reads.check_invariants(self.queues.iter());
         }

@@ -19,7 +19,8 @@
 //    consumers are waiting for are safe.
 // 6. **Pages.** Only a pull that would deliver nothing reads. Its page adds the consumers' credit to the allowance, and
 //    is at least an eighth of the bytes in flight. A queue's first page is smaller, because its socket may be frozen.
-//    A failed read cuts the next page to a quarter, and a successful one raises it again.
+//    A failed read cuts the next page to a quarter, and a successful one raises it again. If even one message
+//    fails, the range of the read is halved too.
 // 7. **Borrowing.** Queues use free bytes up to 95 %, and then borrow from a reserve of 10 %. Its first half is lent in
 //    FIFO order, and the second out of turn, in small shares. Whatever a queue releases repays its debt first.
 // 8. **One message.** A queue without a body in memory may have one message beyond the reserve, unless it has a hard
@@ -41,6 +42,8 @@
 //    eight may run during an outage. A finished page is delivered before the next waiting read starts, unless that
 //    takes 16 calls of `next_ready`.
 // 15. **Read-ahead** loads only a whole page, within the allowance, and not within 100 ticks of a producer's shortage.
+// 16. **Gaps.** A queue waits at a message that its store leaves out. While the broker removes messages, it passes the
+//    gap instead, and returns to it unless a removal explains it.
 //
 // # Invariants
 // They hold between calls, and debug builds check them after each one. Most files add invariants of their own.
@@ -48,7 +51,7 @@
 //    next page. The queue owes no more than that.
 // 2. No ready queue is forgotten. From a pull with credit until its consumers leave, a queue that is worth a pull has
 //    been returned by `next_ready`, is in the ready list, or has a reminder after a failed pull.
-// 3. A queue that has reclaimable bytes or lacks memory has a review planned.
+// 3. A queue that has reclaimable bytes or a gap, or that lacks memory, has a review planned.
 // 4. The group's sums and lists agree with its queues.
 //
 // # Files
@@ -62,6 +65,7 @@
 // | `caching.rs`, `weight.rs` | Rules 1, 2 and 4 |
 // | `eviction.rs`, `own_limit.rs`, `reviews.rs` | Rules 5 and 11 to 13 |
 // | `reads/` | Rules 6, 8, 14 and 15 |
+// | `missing.rs` | Rule 16 |
 // | `inbox.rs` | Events from other threads, and the wake-up callback |
 // | `options.rs`, `stats.rs`, `queue_ids.rs`, `lists.rs` | Options, statistics, IDs, and lists that need no allocation |
 
@@ -77,6 +81,7 @@ mod lists;
 mod loom_models;
 mod memory;
 mod messages;
+mod missing;
 mod monitoring;
 mod options;
 mod own_limit;

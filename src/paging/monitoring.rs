@@ -42,17 +42,13 @@ impl<S: Store> Group<S> {
 
     /// Returns the number of messages at which queues have stopped, because their stores keep leaving them out. See
     /// [`owning::Group::missing_messages`](crate::owning::Group::missing_messages).
-    ///
-    /// This engine does not check for missing messages yet, so the result is 0.
     pub fn missing_messages(&self) -> u64 {
         self.scheduler.counters.missing.get()
     }
 
     /// Returns the number of missing messages at which one queue has stopped. See
     /// [`owning::Group::queue_missing_messages`](crate::owning::Group::queue_missing_messages).
-    ///
-    /// This engine does not check for missing messages yet, so the result is 0.
     pub fn queue_missing_messages(&self, queue: QueueId) -> Result<u64> {
-        self.queues.get(queue).map(|_| 0)
+        Ok(self.queues.get(queue)?.missing_messages())
     }
 }

@@ -31,7 +31,7 @@ impl<S: Store> Group<S> {
                         expected: "at least first",
                     });
                 }
-                run = Some(Run::spanning(first, last));
+                run = Some(Run::counted(first, last, messages));
             }
             if messages > run.map_or(0, |run| run.count) {
                 let expected = COUNT_WITHIN_RANGE;
@@ -175,18 +175,33 @@ impl<S: Store> Group<S> {
     pub fn remove_message(&mut self, queue: QueueId, sequence: u64) -> Result<Option<Message>> {
         self.with_queue(queue, |scheduler, queue| {
             if let Read::Running(read) = &mut queue.read {
-                read.query.note_removal(sequence);
+                read.query.note_removal(sequence, scheduler.gaps.most_brief_ranges());
             }
-            let bytes = queue.messages.counts.bytes();
-            let (state, unsent) = scheduler.change(queue, |messages| messages.remove(sequence));
+            let (bytes, most_ranges) = (queue.messages.counts.bytes(), scheduler.gaps.most_lasting_ranges());
+            let (state, unsent) = scheduler.change(queue, |messages| messages.remove(sequence, most_ranges));
             if state == State::Stored {
                 queue.history.note_removal(sequence);
             } else if state.is_in_flight() {
                 queue.totals.removed_in_flight += 1;
                 queue.weight.consumed_bytes += bytes - queue.messages.counts.bytes();
             }
+            if state != State::Gone && !state.is_in_flight() {
+                scheduler.expect_removals(queue);
+            }
             scheduler.note_removal(queue);
             Ok(unsent)
+        })
+    }
+
+    /// Removes all messages up to and including `sequence`, before you delete their rows. See
+    /// [`owning::Group::remove_through`](crate::owning::Group::remove_through).
+    ///
+    /// Their cached bodies go to [`Store::discard`], as does that of a message in flight if you later return it.
+    pub fn remove_through(&mut self, queue: QueueId, sequence: u64) -> Result<()> {
+        self.with_queue(queue, |scheduler, queue| {
+            scheduler.change(queue, |messages| messages.remove_through(sequence));
+            queue.history.note_removal(sequence);
+            Ok(scheduler.note_removal(queue))
         })
     }
 
@@ -204,16 +219,18 @@ impl<S: Store> Group<S> {
 
     /// Gives up the messages at which a queue has stopped, so that it delivers the later ones. See
     /// [`owning::Group::skip_missing`](crate::owning::Group::skip_missing).
-    ///
-    /// This engine does not check for missing messages yet, so no queue stops, and the call has no effect.
     pub fn skip_missing(&mut self, queue: QueueId) -> Result<()> {
-        self.with_queue(queue, |_, _| Ok(()))
+        self.with_queue(queue, |scheduler, queue| {
+            scheduler.skip_missing(queue);
+            Ok(scheduler.note_removal(queue))
+        })
     }
 }
 
 impl Scheduler {
     /// A queue may have been waiting for the memory of the removed messages, or have failed to read them.
     fn note_removal<S: Store>(&mut self, queue: &mut Queue<S>) {
+        self.follow_gaps(queue);
         if !queue.messages.has_next() && queue.read.running().is_none() {
             self.cancel_read(queue);
             self.set_wait(queue, queue.consumers.wait.map(|_| queue.reason_to_wait()));

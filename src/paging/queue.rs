@@ -3,7 +3,8 @@
 use super::eviction::Rank;
 use super::lists::Slot;
 use super::memory::{Account, Producers};
-use super::messages::Messages;
+use super::messages::{Messages, Query};
+use super::missing::Remembered;
 use super::reads::{Read, ReadHistory};
 use super::weight::Weight;
 use super::{QueueId, QueueOptions};
@@ -70,7 +71,6 @@ pub struct Queue<S: Store> {
     pub producers: Option<Producers>,
     pub options: cursor::Options,
     pub has_hard_limit: bool,
-    pub store_expires_rows: bool,
     pub reads_ahead: bool,
     pub consumers: Consumers,
     pub weight: Weight,
@@ -81,6 +81,10 @@ pub struct Queue<S: Store> {
     pub review_at: u64,
     /// The queue does not read ahead before this tick.
     pub read_ahead_at: u64,
+    /// The queue passes gaps before this tick, because the broker has recently removed a message.
+    pub passes_until: u64,
+    /// What the queue has added to the group's sums.
+    pub remembered: Remembered<u32>,
     /// Whether `Stats::reading` counts the queue.
     pub is_reading: bool,
     pub totals: Totals,
@@ -97,12 +101,11 @@ impl<S: Store> Queue<S> {
         let checked = options.for_cursor().check()?;
         Ok(Queue {
             id,
-            messages: Messages::new(store, heap),
+            messages: Messages::new(store, !options.store_expires_rows, heap),
             account,
             producers: None,
             options: checked,
             has_hard_limit: options.has_hard_limit,
-            store_expires_rows: options.store_expires_rows,
             reads_ahead: false,
             consumers: Consumers::default(),
             weight: Weight::WITHOUT_CONSUMERS,
@@ -111,6 +114,8 @@ impl<S: Store> Queue<S> {
             history: ReadHistory::new(checked.page_messages),
             review_at: 0,
             read_ahead_at: 0,
+            passes_until: 0,
+            remembered: Remembered::default(),
             is_reading: false,
             totals: Totals::default(),
         })
@@ -133,14 +138,21 @@ impl<S: Store> Queue<S> {
         self.messages.has_next()
             && (matches!(self.read, Read::Idle | Read::Failed(_))
                 || !self.messages.must_read()
-                || self.read.lacks_memory() && self.consumers.wait.is_none())
+                || self.read.lacks_memory() && self.consumers.wait.is_none()
+                || matches!(self.read, Read::Paused) && self.messages.wait_ahead().is_none())
+    }
+
+    pub fn next_query(&self) -> Option<Query> {
+        self.messages.next_query(self.history.page_messages, self.history.span())
     }
 
     /// Returns why a pull that delivers nothing has to wait.
     #[inline(always)]
     pub fn reason_to_wait(&self) -> Wait {
+        let counts = &self.messages.counts;
         match self.read {
-            _ if !self.messages.has_next() && self.messages.counts.uncommitted == 0 => Wait::Messages,
+            // A passed message may still turn up, so the queue is not empty yet.
+            _ if !self.messages.has_next() && counts.uncommitted | counts.gaps == 0 => Wait::Messages,
             Read::AtOwnLimit => Wait::Memory,
             Read::Starved { .. } => Wait::Parent,
             _ => Wait::Commit,
@@ -173,7 +185,7 @@ impl<S: Store> Queue<S> {
             failed_fetches: self.totals.failed_reads,
             evicted: self.messages.evictions,
             only_stored: self.messages.to_read(),
-            pending_read: self.read.running().map(|read| read.query.range.first),
+            pending_read: self.read.running().map(|read| read.query.first),
             oldest_open_write: self.messages.oldest_write(),
             last_wait: self.consumers.wait,
             deliveries: DeliveryStats { delivered, acknowledged, requeued, put_back },

@@ -2,6 +2,7 @@
 
 use super::Group;
 use super::queue::{Queue, Report};
+use super::reads::Read;
 use super::scheduler::{MAX_STEPS, Scheduler};
 use crate::cursor::Store;
 
@@ -108,16 +109,19 @@ impl Scheduler {
                 queue.account.usage.trim();
             }
         }
-        if queue.store_expires_rows {
+        if !queue.messages.checks_pages {
             // The queue may be waiting for the memory of a message that no longer exists.
             queue.messages.forget_next_size();
         }
+        self.review_gaps(queue);
         queue.history.is_overdue = queue.read.lacks_memory();
         self.retry_soon(queue);
         self.reviews.remove(queue.slot());
         self.update_rank(queue);
         let holds_memory = queue.messages.counts.reclaimable_bytes() + queue.account.debt() > 0;
-        if is_in_use || holds_memory || queue.consumers.requeue_reviews > 0 || queue.read.lacks_memory() {
+        let has_gaps = queue.messages.counts.gaps > 0 || matches!(queue.read, Read::Paused);
+        let is_waiting = has_gaps || queue.read.lacks_memory();
+        if is_in_use || holds_memory || queue.consumers.requeue_reviews > 0 || is_waiting {
             self.plan_review(queue);
         } else {
             queue.rank.expire();

@@ -7,6 +7,7 @@ use super::inbox::Inbox;
 use super::lists::Lists;
 use super::memory::Memory;
 use super::messages::Messages;
+use super::missing::Gaps;
 use super::queue::{Queue, Report};
 use super::reads::Reads;
 use super::stats::Counters;
@@ -41,6 +42,7 @@ pub struct Scheduler {
     pub memory: Memory,
     pub reads: Reads,
     pub ranks: Ranks,
+    pub gaps: Gaps,
     /// The queues to report, and those that lacked memory and should try again before they are reported.
     pub ready: Lists<1>,
     /// The queues that are in use or hold memory, in the order of their reviews.
@@ -71,6 +73,7 @@ impl Scheduler {
             memory: Memory::new(parent, &inbox, heap)?,
             reads: Reads::new(heap),
             ranks: Ranks::new(heap),
+            gaps: Gaps::default(),
             ready: Lists::new(heap),
             reviews: Lists::new(heap),
             reminders: Lists::new(heap),
@@ -195,6 +198,7 @@ impl Scheduler {
         queue.stop_producers();
         self.cancel_read(queue);
         self.change(queue, Messages::discard_all);
+        self.follow_gaps(queue);
         self.set_wait(queue, None);
         queue.consumers.report = Report::No;
         self.unrank(queue);

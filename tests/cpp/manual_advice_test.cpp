@@ -76,7 +76,7 @@ int main() {
     namespace reads = manual_advice::reads;
     store_test::only_a_correct_store_passes();
     reads::periodic_commits_skip_no_message();
-    if (is_new_engine() == 0) reads::a_late_page_causes_no_silent_loss(reads::Advice::ignored);
+    reads::a_late_page_causes_no_silent_loss(reads::Advice::ignored);
     reads::a_late_page_causes_no_silent_loss(reads::Advice::followed);
     reads::a_fast_store_does_not_monopolize_a_shared_group();
     ack_after_timeout_advised();

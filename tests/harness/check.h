@@ -30,7 +30,7 @@ static inline void check_at_most(long long got, long long max, const char* text,
 /* Calls a test of a rule of today's paging policy, unless the environment variable PROMISES_ONLY is set. */
 #define RULE(call) (getenv("PROMISES_ONLY") != NULL ? (void)0 : (call))
 
-/* Whether the library under test has the Cargo feature `engine`, which does not check for missing messages yet. */
+/* Whether the library under test has the Cargo feature `engine`. */
 static inline int is_new_engine(void) {
     const char* features = getenv("FEATURES");
     return features != NULL && strstr(features, "engine") != NULL;

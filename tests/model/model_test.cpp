@@ -71,6 +71,16 @@ TEST_CASE("random_calls_break_no_promise_of_groups") {
     CHECK(totals.granted_requests > 0);
 }
 
+TEST_CASE("random_calls_with_remove_through_break_no_promise") {
+    const Totals totals = run_all(seeds(100, 3'000), [](World& world) {
+        Plan plan = groups_plan(world);
+        plan.queue_chances.emplace_back(&Queue::expire_through, 1, world.dice.one_of({5, 50}));
+        plan.asks_about_missing = true;
+        return plan;
+    });
+    CHECK(totals.expired > 0);
+}
+
 TEST_CASE("random_calls_break_no_promise_of_bare_cursors") {
     const Totals totals = run_all(seeds(60, 1'500), bare_cursors_plan);
     CHECK(totals.redeliveries > 0);
@@ -106,10 +116,11 @@ TEST_CASE("sent_model_overload_costs_only_progress") { CHECK(run_sent_model(Sent
 constexpr std::uint64_t first_skipped_rows_seed = 30'000;
 
 // Returns the totals of brokers that must lose no stored message, and end with a gauge of 0.
-Totals run_without_losses(Vanishing vanishing) {
+Totals run_without_losses(Vanishing vanishing, bool removes_ranges = false) {
     Totals totals;
     for (const std::uint64_t seed : seeds(100, 3'000, first_skipped_rows_seed)) {
-        run({seed, totals}, [&](World& world) { return skipped_rows_plan(world, {.vanishing = vanishing}); });
+        run({seed, totals},
+            [&](World& world) { return skipped_rows_plan(world, {.vanishing = vanishing, .removes_ranges = removes_ranges}); });
         const bool has_false_alarm = totals.missing_at_end > 0 || (totals.missing_errors > 0 && vanishing != Vanishing::by_hand);
         if (totals.lost > 0 || has_false_alarm) std::cerr << "FAILED in seed " << seed << '\n';
         CHECK_EQUAL(totals.lost, 0);
@@ -121,6 +132,7 @@ Totals run_without_losses(Vanishing vanishing) {
 }
 
 TEST_CASE("skipped_rows_correct_brokers_lose_nothing_and_never_stop") { CHECK(run_without_losses(Vanishing::never).purged > 0); }
+TEST_CASE("skipped_rows_correct_brokers_may_mix_both_kinds_of_removal") { run_without_losses(Vanishing::never, true); }
 TEST_CASE("skipped_rows_gone_by_hand_do_not_block_after_skip_missing") { CHECK(run_without_losses(Vanishing::by_hand).skips > 0); }
 TEST_CASE("skipped_rows_gone_by_the_stores_own_ttl_stop_no_queue") { run_without_losses(Vanishing::by_own_ttl); }
 
@@ -149,9 +161,10 @@ void print_row(const char* name, const Tally& tally) {
     std::puts("");
 }
 
-// Prints a table of outcomes. Without expiry or purges, a queue must lose nothing if its sequence numbers are
-// consecutive, and otherwise nothing without an error. That does not cover messages that were recovered without a count.
-void run_faulty_stores(bool is_counted, const auto& all_seeds) {
+// Prints a table of outcomes. A queue must lose nothing if its sequence numbers are consecutive. Otherwise, it must lose
+// nothing without an error, unless removals hide that, which has to be rare. The group of 0.3.0 makes no promise for
+// queues with removals, and no group makes one for messages that were recovered without a count.
+void run_faulty_stores(SkippedRows rows, const auto& all_seeds) {
     constexpr std::pair<Fault, const char*> faults[] = {{Fault::swallows_errors, "error becomes empty page"},
                                                         {Fault::skips_sometimes, "2 % of rows per read"},
                                                         {Fault::text_order, "keys sort as text"},
@@ -163,32 +176,42 @@ void run_faulty_stores(bool is_counted, const auto& all_seeds) {
     std::puts("Brokers that lose nothing / lose messages with an error or an invalid page / with only the gauge / silently");
     std::printf("%-26s %-20s %-20s %-20s %s\n", "", "consecutive", "+ expiry, purges", "gaps", "+ expiry, purges");
     Tally all{};
-    Count lost = 0, errors = 0, failed_seeds = 0;
+    Count lost = 0, errors = 0, late = 0, failed_seeds = 0;
     for (const auto& [fault, name] : faults) {
         Tally tally{};
         for (const std::uint64_t seed : all_seeds) {
             Totals totals;
-            run({seed, totals}, [&](World& world) { return skipped_rows_plan(world, {.fault = fault, .is_counted = is_counted}); });
-            const bool removes = expires(seed) || purges(seed);
+            rows.fault = fault;
+            run({seed, totals}, [&](World& world) { return skipped_rows_plan(world, rows); });
+            const bool removes = rows.removes_ranges || expires(seed) || purges(seed);
             const Outcome outcome = outcome_of(totals);
             for (Tally* sum : {&tally, &all}) ++(*sum)[2 * has_gaps(seed) + removes][outcome];
             lost += totals.lost;
+            if (outcome == silent_loss && rows.is_counted) std::cerr << "seed " << seed << " loses " << totals.lost << " silently: " << name << '\n';
             errors += totals.missing_errors;
-            if (!is_counted || removes || outcome <= (has_gaps(seed) ? loss_with_error : no_loss)) continue;
+            late += totals.late;
+            const bool may_hide_loss = !rows.is_counted || (removes && (has_gaps(seed) || is_new_engine() == 0));
+            if (may_hide_loss || outcome <= (has_gaps(seed) ? loss_with_error : no_loss)) continue;
             std::cerr << "FAILED in seed " << seed << ", which loses " << totals.lost << " messages: " << name << '\n';
             ++failed_seeds;
         }
         print_row(name, tally);
     }
     print_row("all", all);
-    std::cout << lost << " messages were passed over\n";
+    const auto silent = static_cast<double>(all[0][silent_loss] + all[1][silent_loss] + all[2][silent_loss] + all[3][silent_loss]);
+    const double silent_percent = 100 * silent / static_cast<double>(std::size(faults) * std::ranges::size(all_seeds));
+    std::printf("%llu messages were lost and %llu were late; %.2f %% of the brokers lost some silently\n", 0ULL + lost, 0ULL + late, silent_percent);
+    if (rows.is_counted && !rows.removes_ranges && is_new_engine() != 0) CHECK(silent <= 1 || silent_percent <= 0.3);
     CHECK_EQUAL(failed_seeds, 0);
     CHECK(errors > 0);
 }
 
-TEST_CASE("skipped_rows_faulty_stores_lose_nothing_silently") { run_faulty_stores(true, seeds(60, 1'000, first_skipped_rows_seed)); }
+TEST_CASE("skipped_rows_faulty_stores_lose_nothing_silently") { run_faulty_stores({}, seeds(60, 1'000, first_skipped_rows_seed)); }
+TEST_CASE("skipped_rows_remove_through_hides_no_loss_among_consecutive_numbers") {
+    run_faulty_stores({.removes_ranges = true}, seeds(20, 300, first_skipped_rows_seed));
+}
 TEST_CASE("skipped_rows_uncounted_queues_of_faulty_stores_still_drain") {
-    run_faulty_stores(false, seeds(20, 300, first_skipped_rows_seed));
+    run_faulty_stores({.is_counted = false}, seeds(20, 300, first_skipped_rows_seed));
 }
 
 // ---- Today's decisions. See run.sh.

@@ -25,6 +25,7 @@ class Oracle {
         std::uint32_t stored_redeliveries; // which the queue may add to its own count
         std::uint32_t redeliveries = 0;
         bool has_lost_row = false; // and the queue has not been told, so it may deliver the message or pass it
+        bool was_delivered = false;
         std::uint64_t body = 0;    // the latest one, which may have been freed
     };
     using Messages = std::map<Sequence, Message>;
@@ -100,8 +101,9 @@ class Oracle {
 
     // For a row that is deleted now, and reported later or never.
     void note_lost_row(Sequence sequence) {
-        if (!may_miss_rows()) tracker_->count_bodies(-static_cast<std::int64_t>(bytes_));
+        const bool was_counted = !may_hold_page();
         has_lost_rows_ = true;
+        if (was_counted && may_hold_page()) tracker_->count_bodies(-static_cast<std::int64_t>(bytes_));
         for (Messages* messages : {&waiting_, &in_flight_}) {
             if (const auto found = messages->find(sequence); found != messages->end()) found->second.has_lost_row = true;
         }
@@ -120,6 +122,13 @@ class Oracle {
         after("remove", sequence, status);
     }
 
+    // `sequence` may be above the newest message.
+    void remove_through(Sequence sequence) {
+        removed_through_ = std::max(removed_through_, std::min(sequence, newest_));
+        waiting_.erase(waiting_.begin(), waiting_.upper_bound(sequence));
+        after("remove_through", sequence, qc_group_remove_through(front_.group, front_.id, sequence));
+    }
+
     // Returns the purged messages.
     std::vector<Sequence> clear() {
         std::vector<Sequence> purged;
@@ -131,7 +140,7 @@ class Oracle {
 
     // ---- Consumers
 
-    enum class Failure { none, temporary, too_large, missing_rows };
+    enum class Failure { none, temporary, too_large, missing_rows, late_rows };
 
     // Shortens `messages` to those that the queue has delivered.
     Failure pull(std::vector<qc_message>& messages) {
@@ -253,7 +262,7 @@ class Oracle {
     void check_stats() {
         const qc_cursor_stats stats = front_.stats();
         CHECK_EQUAL(stats.held, in_flight_.size());
-        if (!may_miss_rows()) CHECK_EQUAL(stats.bytes, bytes_);
+        if (!may_hold_page()) CHECK_EQUAL(stats.bytes, bytes_);
         CHECK_EQUAL(stats.pending_read != 0, store_.is_reading());
         if (world_.trace == nullptr) return;
         world_.note("cache", {{"messages", stats.in_memory}, {"not_kept", stats.not_kept}, {"evicted", stats.evicted}});
@@ -276,9 +285,11 @@ class Oracle {
         std::int64_t excused_bytes = 0; // see `excuse_reread`
     };
 
-    // Such a queue's bodies are left out of the accounts and of the wake-up check, because the library holds a page with
-    // an unexplained gap outside its trackers. That breaks the guarantee of bounded memory, so count them once it holds none.
     bool may_miss_rows() const { return has_faulty_store_ || has_lost_rows_; }
+
+    // The group of 0.3.0 holds a page with an unexplained gap outside its trackers, which breaks the guarantee of bounded
+    // memory. Such a queue's bodies are left out of the accounts.
+    bool may_hold_page() const { return may_miss_rows() && is_new_engine() == 0; }
 
     void after(std::string_view call, std::uint64_t argument, qc_status status, bool wakes_loop = true) {
         world_.note(call, {{"queue", number_}, {"with", argument}});
@@ -293,6 +304,11 @@ class Oracle {
         if (status == QC_ERR_STOPPED && world_.has_stopped_tracker) return Failure::temporary;
         require(status == QC_ERR_STORE, qc_last_error());
         const bool reports_missing_rows = std::string_view(qc_last_error()).contains("left out");
+        if (std::string_view(qc_last_error()).contains("arrive out of order")) {
+            require(has_faulty_store_, qc_last_error());
+            has_announced_late_rows_ = true;
+            return Failure::late_rows;
+        }
         require(may_miss_rows() || (!reports_missing_rows && std::exchange(has_failed_read_, false)), qc_last_error());
         return reports_missing_rows ? Failure::missing_rows : Failure::temporary;
     }
@@ -301,6 +317,7 @@ class Oracle {
 
     void add_message(const qc_message& row) {
         waiting_.emplace_hint(waiting_.end(), row.sequence, Message{row.size_bytes, row.redeliveries});
+        newest_ = row.sequence;
         if (row.size_bytes > largest_) allow_one_message(row.size_bytes - std::exchange(largest_, row.size_bytes));
     }
 
@@ -318,6 +335,10 @@ class Oracle {
             require(waiting_.begin()->second.has_lost_row, "A message is delivered out of order.");
             waiting_.erase(waiting_.begin());
         }
+        const bool is_late = !found->second.was_delivered && delivered.sequence < highest_delivered_;
+        require(!is_late || has_announced_late_rows_, "A message arrives late without an error.");
+        world_.totals.late += is_late;
+        found->second.was_delivered = true;
         Message& message = in_flight_.insert(waiting_.extract(found)).position->second;
         require(!uncommitted_.contains(delivered.sequence), "An uncommitted message is delivered.");
         if (delivered.redeliveries != message.redeliveries + message.stored_redeliveries)
@@ -346,14 +367,14 @@ class Oracle {
         Message message = end_delivery(sequence);
         message.redeliveries += redeliveries;
         if (message.body != 0) bodies_.at(message.body).owner = Owner::library;
-        waiting_.emplace(sequence, message);
+        if (sequence > removed_through_) waiting_.emplace(sequence, message);
     }
 
     // ---- Bodies. Their numbers are never reused, so a second free cannot go unnoticed.
 
     void count_bytes(std::int64_t bytes) {
         bytes_ += bytes;
-        if (!may_miss_rows()) tracker_->count_bodies(bytes);
+        if (!may_hold_page()) tracker_->count_bodies(bytes);
     }
 
     // Returns 0 if the message is not in flight, or if its body has been released.
@@ -465,7 +486,8 @@ class Oracle {
     std::unordered_map<std::uint64_t, Body> bodies_; // those that the library has been given, until they are freed
     Bytes bytes_ = 0;                                // of these bodies, and of the entries of released ones
     std::int64_t largest_ = 0;
-    Sequence highest_delivered_ = 0;
+    Sequence newest_ = 0, highest_delivered_ = 0, removed_through_ = 0;
+    bool has_announced_late_rows_ = false;
     bool has_lost_rows_ = false;
     bool has_failed_read_ = false; // for which no pull has failed yet
     bool expects_wake_up_ = false;

@@ -111,6 +111,16 @@ class Queue {
     void expire_next() { expire(first_key(oracle_.waiting(), 0)); }
     void expire_oldest_row() { expire(first_key(store_.rows, 0)); }
     void expire_any_row() { expire(any_row()); }
+    // Mostly a few of the oldest rows, but sometimes any range, or more than there is.
+    void expire_through() {
+        const auto row = dice_.one_in(10) ? any_row() : first_key(store_.rows, 0);
+        const Sequence last = dice_.one_in(50) ? ~Sequence{0} : row.value_or(0) + dice_.below(4);
+        oracle_.remove_through(last);
+        std::vector<Sequence> covered;
+        for (auto each = store_.rows.begin(); each != store_.rows.upper_bound(last); ++each) covered.push_back(each->first);
+        for (const Sequence sequence : covered) store_.delete_soon(sequence);
+        world_.totals.expired += covered.size();
+    }
     void lose_any_row() {
         if (const auto sequence = any_row()) lose_row(*sequence);
     }

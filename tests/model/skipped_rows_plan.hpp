@@ -15,6 +15,7 @@ struct SkippedRows {
     Fault fault = Fault::none;
     Vanishing vanishing = Vanishing::never; // rows are permanently deleted, and nobody tells the queue
     bool is_counted = true;
+    bool removes_ranges = false; // it also calls remove_through
 };
 
 inline Plan skipped_rows_plan(World& world, const SkippedRows& rows) {
@@ -30,6 +31,7 @@ inline Plan skipped_rows_plan(World& world, const SkippedRows& rows) {
     plan.queue_chances = {{&Queue::leave, queues, 300}};
     if (expires(seed))
         plan.queue_chances.emplace_back((seed & 16) != 0 ? &Queue::expire_oldest_row : &Queue::expire_any_row, 6 * queues, 100);
+    if (rows.removes_ranges) plan.queue_chances.emplace_back(&Queue::expire_through, 2 * queues, 100);
     if (purges(seed)) plan.queue_chances.emplace_back(&Queue::purge, queues, 900);
     if (rows.vanishing != Vanishing::never) plan.queue_chances.emplace_back(&Queue::lose_any_row, queues, 100);
 

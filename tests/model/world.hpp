@@ -39,7 +39,7 @@ struct Totals {
     Count late_sent = 0;    // socket writes that completed when their message was not in flight
     Count oversized = 0;    // deliveries of more than half of the broker's limit
     Count wake_ups = 0, granted_requests = 0, checks_near_limit = 0, hangs = 0;
-    Count missing_errors = 0, skips = 0, missing_at_end = 0, lost = 0;
+    Count missing_errors = 0, skips = 0, missing_at_end = 0, lost = 0, late = 0;
 };
 
 // Everything that a broker can observe, in order: results, reads, discards, callbacks and statistics.

@@ -199,6 +199,16 @@ impl Ledger {
         }
     }
 
+    /// Stops expecting the messages from `first` to `last`. Each of those numbers may have been one.
+    pub fn note_removed_through(&mut self, first: u64, last: u64, backlog: &Backlog) {
+        let first = first.max(self.first_gap.min(backlog.first_sequence()));
+        let numbers = |first: u64, last: u64| (last + 1).saturating_sub(first).try_into().unwrap_or(u32::MAX);
+        self.in_batch = self.in_batch.saturating_sub(numbers(first, last.min(self.batch_last)));
+        self.after_batch = self.after_batch.saturating_sub(numbers(first.max(self.batch_last + 1), last));
+        let explained = numbers(first.max(self.first_lacking), last.min(self.last_lacking));
+        self.set_lacking(if last >= self.last_lacking { 0 } else { self.lacking.saturating_sub(explained) });
+    }
+
     /// Records that a message's row may be gone, which could explain a missing one. The next check corrects the number.
     #[inline]
     pub fn note_possible_explanation(&mut self, sequence: u64) {

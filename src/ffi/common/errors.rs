@@ -50,6 +50,7 @@ impl From<Error> for qc_status {
             | Error::BadPage(_)
             | Error::ReadFailed(_)
             | Error::Missing { .. }
+            | Error::OutOfOrder { .. }
             | Error::LateRemovals => QC_ERR_STORE,
             Error::Internal => QC_ERR_INTERNAL,
         }

@@ -7,8 +7,8 @@ use crate::group::Group;
 
 /// Removes a message from the queue after you have deleted it from the store, for example because it has expired.
 ///
-/// The row of a committed message must be deleted first. The queue keeps no record of such removals, so a later read
-/// would deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue
+/// The row of a committed message must be deleted first. The queue may forget such a removal, so a later read
+/// could deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue
 /// drops it from that page.
 ///
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
@@ -39,6 +39,33 @@ pub unsafe extern "C" fn qc_group_remove_message(
     unsafe { change(group, queue, remove) }
 }
 
+/// Removes all messages up to and including `sequence`, to expire them by age, to drop the oldest ones or to drop a
+/// log segment.
+///
+/// Call it before you delete their rows. No later read asks for those, so the queue neither waits for the delete nor
+/// scans what it leaves behind. The call discards the cached bodies, but takes the same time however many messages are
+/// only in the store. `sequence` need not be a message. If it is above the newest one, it stands for that one, so the
+/// call never hides a message that you push or open later.
+///
+/// A message in flight stays so, and qc_group_ack() works as usual. If you return it to the queue instead, it is
+/// dropped, so you may delete its row with the others.
+///
+/// An uncommitted message is removed too, but its write still requires qc_group_committed() or qc_group_aborted().
+/// Delete its row once that write has ended, or it will reappear after a restart. A read in progress still requires
+/// qc_group_fetched(), unless a pool runs it, and the queue drops the removed messages from its page.
+///
+/// It may run qc_store.discard of this queue, and tracker callbacks. Only the group's thread may call it; see qc_group
+/// for that rule and the common errors.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn qc_group_remove_through(
+    group: *mut qc_group,
+    queue: qc_queue_id,
+    sequence: u64,
+) -> qc_status {
+    // SAFETY: as the caller promises.
+    unsafe { change(group, queue, |group, queue| group.remove_through(queue, sequence)) }
+}
+
 /// Purges a queue: removes all messages that are neither in flight nor uncommitted, and discards their cached bodies.
 ///
 /// Call it before you delete from the store, or it would also hide the messages that were committed during that delete.
@@ -60,7 +87,7 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
 
 /// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
 ///
-/// A queue never moves past messages that its store has provably left out of a page. It reads the gap again, and then
+/// A queue stops at messages that its store has provably left out of a page. It reads the gap again, and then
 /// fails a pull with QC_ERR_STORE about once per 100 ticks, until the rows reappear or you report them with
 /// qc_group_remove_message(). Call this instead once you know that the rows are permanently lost, typically on an
 /// operator's command. A store that expires rows by itself needs the option qc_queue_options.store_expires_rows.

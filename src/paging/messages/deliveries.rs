@@ -1,7 +1,7 @@
 //! Messages in flight, and requeued ones. They keep their entries, and so their order and their redelivery counts.
 
 use super::Messages;
-use super::entry::{Entry, State, overhead};
+use super::entry::{Entry, LATE, State, overhead};
 use crate::cursor::{Message, Store};
 
 impl<S: Store> Messages<S> {
@@ -15,22 +15,24 @@ impl<S: Store> Messages<S> {
         let entry = Some(&mut self.entries[at]).filter(|entry| entry.state == State::Cached)?;
         self.counts.transition(entry, State::Cached, State::Unsent);
         let message = entry.message;
-        self.entries.advance();
+        self.entries.advance(self.counts.gaps);
         Some(message)
     }
 
     #[cold]
     #[inline(never)]
     fn redeliver(&mut self) -> Option<Message> {
-        let at = self.next_position().filter(|at| self.entries[*at].state == State::Requeued)?;
-        self.counts.transition(&mut self.entries[at], State::Requeued, State::Unsent);
-        self.find_next_requeued(at);
-        Some(self.entries[at].message)
+        let at = self.next_position()?;
+        let entry = Some(&mut self.entries[at]).filter(|it| it.state == State::Requeued && !it.has(LATE))?;
+        self.counts.transition(entry, State::Requeued, State::Unsent);
+        let message = entry.message;
+        self.find_next_requeued(at, message.sequence);
+        Some(message)
     }
 
-    /// Updates `first_requeued` after the message at this position has stopped being requeued.
-    pub(super) fn find_next_requeued(&mut self, at: usize) {
-        if self.counts.requeued == 0 || self.entries[at].first() != self.first_requeued {
+    /// Updates `first_requeued` after a change of the entry at this position, which has begun at `sequence`.
+    pub(super) fn find_next_requeued(&mut self, at: usize, sequence: u64) {
+        if self.counts.requeued == 0 || sequence != self.first_requeued {
             return;
         }
         let is_requeued = |at: &usize| self.entries[*at].state.is_requeued();
@@ -50,7 +52,7 @@ impl<S: Store> Messages<S> {
     #[inline(always)]
     pub fn ack(&mut self, sequence: u64) -> Option<(State, u64, Message)> {
         let (at, entry) = self.entries.find_in_flight(sequence)?;
-        let Entry { mut message, state } = *entry;
+        let Entry { mut message, state, .. } = *entry;
         let size_bytes = message.size_bytes.into();
         match state {
             State::Sent => self.counts.transition(entry, State::Sent, State::Gone),
@@ -104,17 +106,11 @@ impl<S: Store> Messages<S> {
         self.first_sent = u64::MAX;
     }
 
-    /// Returns the message in flight at a position to the queue.
+    /// Returns the message in flight at a position to the queue, unless `remove_through` has covered it.
     pub fn requeue(&mut self, at: usize, is_redelivery: bool) {
-        let Entry { mut message, state } = self.entries[at];
-        message.redeliveries = message.redeliveries.saturating_add(is_redelivery.into());
-        if self.counts.requeued == 0 {
-            (self.first_requeued, self.last_requeued) = (u64::MAX, 0);
+        if !self.take_back(at, is_redelivery) {
+            self.entries.tidy();
         }
-        self.first_requeued = self.first_requeued.min(message.sequence);
-        self.last_requeued = self.last_requeued.max(message.sequence);
-        let state = if state == State::Released { State::RequeuedWithoutBody } else { State::Requeued };
-        self.replace(at, Entry { message, state });
     }
 
     /// Returns the number of messages that were in flight.
@@ -122,10 +118,37 @@ impl<S: Store> Messages<S> {
         let (count, mut at) = (self.counts.in_flight, self.entries.start);
         while self.counts.in_flight > 0 {
             if self.entries[at].state.is_in_flight() {
-                self.requeue(at, true);
+                self.take_back(at, true);
             }
             at += 1;
         }
+        self.entries.tidy();
         count
+    }
+
+    /// Returns false if that leaves a tombstone.
+    fn take_back(&mut self, at: usize, is_redelivery: bool) -> bool {
+        let mut entry = self.entries[at];
+        if entry.first() <= self.removed_through {
+            self.replace(at, Entry::tombstone(entry.first()));
+            if entry.state != State::Released {
+                self.store.discard(&entry.message);
+            }
+            return false;
+        }
+        entry.message.redeliveries = entry.message.redeliveries.saturating_add(is_redelivery.into());
+        let state = if entry.state == State::Released { State::RequeuedWithoutBody } else { State::Requeued };
+        self.put_in_front(at, Entry { state, ..entry });
+        true
+    }
+
+    /// Replaces a delivered or passed entry with a requeued or overdue one.
+    pub(super) fn put_in_front(&mut self, at: usize, entry: Entry) {
+        if self.counts.requeued == 0 {
+            (self.first_requeued, self.last_requeued) = (u64::MAX, 0);
+        }
+        self.first_requeued = self.first_requeued.min(entry.first());
+        self.last_requeued = self.last_requeued.max(entry.last());
+        self.replace(at, entry);
     }
 }

@@ -16,7 +16,7 @@
 //! 2. Sequence numbers never decrease. That of a tombstone is above all messages before it, so the last entry that
 //!    starts at or below a sequence number is the one that may contain it.
 //! 3. After `tidy`, neither the entries at the marks nor the last one are tombstones, and `oldest_write` is the first
-//!    uncommitted entry or `end`.
+//!    uncommitted entry or `end`. `next` also skips passed runs, so they can be on either side of it.
 
 use super::entry::{Entry, State};
 use crate::error::{Error, Result};
@@ -158,7 +158,7 @@ impl Entries {
         (self[at], self.end) = (entry, at + 1);
     }
 
-    /// Inserts at least `count` tombstones before the waiting entry at `at`, and returns that entry's new position. In
+    /// Inserts at least `count` tombstones before the run at `at`, and returns that entry's new position. In
     /// the middle of the list, it inserts whole blocks, so that it never moves more than one block's entries.
     pub fn open_gap(&mut self, at: usize, count: usize) -> Result<usize> {
         let (later_blocks, sequence) = (at / BLOCK + 1, self[at].first());
@@ -211,18 +211,19 @@ impl Entries {
         }
     }
 
-    /// Moves `next` past the message that has just been delivered.
+    /// Moves `next` past the message that has just been delivered. `gaps` may be 0 only if no run is passed.
     #[inline(always)]
-    pub fn advance(&mut self) {
+    pub fn advance(&mut self, gaps: u64) {
         self.next += 1;
-        if self.tombstones > 0 {
+        if self.tombstones as u64 | gaps > 0 {
             std::hint::cold_path();
-            self.skip_tombstones();
+            self.skip_to_message();
         }
     }
 
-    fn skip_tombstones(&mut self) {
-        self.next = (self.next..self.oldest_write).find(|at| self.is_live(*at)).unwrap_or(self.oldest_write);
+    fn skip_to_message(&mut self) {
+        let is_waiting = |at: &usize| !matches!(self[*at].state, State::Gone | State::Passed);
+        self.next = (self.next..self.oldest_write).find(is_waiting).unwrap_or(self.oldest_write);
     }
 
     /// Takes a range that holds no message and is followed by an entry. It frees the whole blocks in that range, and
@@ -248,7 +249,7 @@ impl Entries {
     pub fn tidy(&mut self) {
         let is_uncommitted = |at: &usize| self[*at].state.is_uncommitted();
         self.oldest_write = (self.oldest_write..self.end).find(is_uncommitted).unwrap_or(self.end);
-        self.skip_tombstones();
+        self.skip_to_message();
         self.remove_outer_tombstones();
         // A sweep can leave almost two blocks of tombstones.
         if self.tombstones > 2 * BLOCK && 3 * self.tombstones > self.end - self.start {
@@ -343,7 +344,10 @@ impl Entries {
             assert!(entry.first() >= lowest && entry.first() <= entry.last(), "the entries are sorted");
             lowest = entry.last() + u64::from(self.is_live(at));
             tombstones += usize::from(!self.is_live(at));
-            let is_delivered = entry.state.is_in_flight() || entry.state.is_requeued();
+            let is_delivered = match entry.state {
+                State::Passed => at <= self.next,
+                state => state.is_in_flight() || state.is_requeued() || state.is_gap(),
+            };
             assert!(if self.is_live(at) { is_delivered == (at < self.next) } else { !marks.contains(&at) });
             assert!(at > self.oldest_write || entry.state.is_uncommitted() == (at == self.oldest_write));
         }

@@ -8,7 +8,8 @@
 //!                                Stored           └──────────── Requeued ──evict──> RequeuedWithoutBody
 //!                                                                        <──read───
 //! ```
-//! The diagram leaves out `WritingReserved` and `WritingRemoved`, which are variants of the two uncommitted states.
+//! The diagram leaves out `WritingReserved` and `WritingRemoved`, which are variants of the two uncommitted states, and
+//! the states of messages that a page has left out, which `gaps.rs` explains.
 
 use crate::cursor::{MESSAGE_OVERHEAD_BYTES, Message};
 
@@ -31,6 +32,12 @@ pub enum State {
     WritingUncached,
     /// Removed during its write, whose outcome the broker still has to report.
     WritingRemoved,
+    /// A [`Run`] that a page has left out, and that the queue moves past because it expects its removal.
+    Passed,
+    /// Likewise for a message that was `RequeuedWithoutBody`.
+    RequeuedPassed,
+    /// A passed run to which the queue has returned. Like requeued messages, it comes before all first deliveries.
+    Overdue,
 }
 
 impl State {
@@ -40,7 +47,11 @@ impl State {
     }
 
     pub fn is_requeued(self) -> bool {
-        matches!(self, State::Requeued | State::RequeuedWithoutBody)
+        matches!(self, State::Requeued | State::RequeuedWithoutBody | State::Overdue)
+    }
+
+    pub fn is_gap(self) -> bool {
+        matches!(self, State::Passed | State::RequeuedPassed | State::Overdue)
     }
 
     #[inline(always)]
@@ -61,7 +72,7 @@ impl State {
 
     /// Whether the entry needs a read before its delivery.
     pub fn needs_read(self) -> bool {
-        matches!(self, State::Stored | State::WritingUncached | State::RequeuedWithoutBody)
+        matches!(self, State::Stored | State::WritingUncached | State::RequeuedWithoutBody) || self.is_gap()
     }
 }
 
@@ -74,47 +85,122 @@ pub struct Run {
     pub count: u64,
     /// The size of the message with the sequence number `first`, or 0 if that is unknown.
     pub first_bytes: u32,
+    /// A lower bound on the number of messages, including any in the run's doubtful range (see `ledger.rs`).
+    pub known: u32,
+    /// Whether every number in the range is a message, unless it is withdrawn.
+    pub is_exact: bool,
+    /// Whether `last` is certainly a message.
+    pub has_last: bool,
+    /// Whether later messages get a run of their own, so that they are counted separately.
+    pub is_sealed: bool,
 }
 
 impl Run {
     pub fn of(message: &Message) -> Run {
-        Run { first: message.sequence, last: message.sequence, count: 1, first_bytes: message.size_bytes }
+        Run { first_bytes: message.size_bytes, ..Run::counted(message.sequence, message.sequence, 1) }
     }
 
-    pub fn spanning(first: u64, last: u64) -> Run {
-        Run { first, last, count: last - first + 1, first_bytes: 0 }
+    /// Returns a range that has at least `messages` messages.
+    pub fn counted(first: u64, last: u64, messages: u64) -> Run {
+        let (count, known) = (last - first + 1, messages.try_into().unwrap_or(u32::MAX));
+        let is_exact = messages == count;
+        Run { first, last, count, first_bytes: 0, known, is_exact, has_last: is_exact, is_sealed: false }
     }
 
-    pub fn followed_by(self, later: Run) -> Run {
-        Run { last: later.last, count: self.count + later.count, ..self }
+    /// `is_adjacent` means that all numbers between the two runs are withdrawn.
+    pub fn followed_by(self, later: Run, is_adjacent: bool) -> Run {
+        Run {
+            first: self.first,
+            first_bytes: self.first_bytes,
+            count: self.count + later.count,
+            known: self.known.saturating_add(later.known),
+            is_exact: self.is_exact && later.is_exact && is_adjacent,
+            ..later
+        }
+    }
+
+    /// Stops expecting this many messages.
+    pub fn lower_known(&mut self, messages: u64) {
+        self.known = u64::from(self.known).saturating_sub(messages) as u32;
     }
 }
 
-/// A [`Run`] uses the fields of `message` for its own, so that an entry stays within `MESSAGE_OVERHEAD_BYTES`.
+// The flags of a run.
+const EXACT: u16 = 1;
+const HAS_LAST: u16 = 2;
+const SEALED: u16 = 4;
+/// The broker has acknowledged the message while it was requeued, and so may have deleted its row.
+pub const EXCUSED: u16 = 8;
+/// The queue has passed the message and returned to it, and has yet to tell the broker.
+pub const LATE: u16 = 16;
+
+/// A [`Run`] uses the fields of `message` for its own, so that an entry stays within `MESSAGE_OVERHEAD_BYTES`. The
+/// layout lets a push write all other fields with one instruction.
 #[derive(Clone, Copy, Default)]
+#[repr(C)]
 pub struct Entry {
     pub message: Message,
     pub state: State,
+    /// How many reviews have found the entry passed.
+    pub reviews: u8,
+    pub flags: u16,
+    pub known: u32,
 }
 const _: () = assert!(size_of::<Entry>() <= MESSAGE_OVERHEAD_BYTES);
 
 impl Entry {
+    #[inline(always)]
+    pub fn new(message: Message, state: State) -> Entry {
+        Entry { message, state, reviews: 0, flags: 0, known: 0 }
+    }
+
     pub fn stored(run: Run) -> Entry {
+        Entry::new(Message::default(), State::Stored).with_run(run)
+    }
+
+    pub fn passed(run: Run) -> Entry {
+        Entry::new(Message::default(), State::Passed).with_run(run)
+    }
+
+    /// Returns an entry in the same state for another run.
+    pub fn with_run(self, run: Run) -> Entry {
         let count = run.count.try_into().unwrap_or(u32::MAX);
         let message =
             Message { sequence: run.first, user: run.last, size_bytes: run.first_bytes, redeliveries: count };
-        Entry { message, state: State::Stored }
+        let flags = (u16::from(run.is_exact) * EXACT)
+            | (u16::from(run.has_last) * HAS_LAST)
+            | (u16::from(run.is_sealed) * SEALED);
+        Entry { message, flags, known: run.known, ..self }
     }
 
     pub fn tombstone(sequence: u64) -> Entry {
-        Entry { message: Message { sequence, ..Message::default() }, state: State::Gone }
+        Entry::new(Message { sequence, ..Message::default() }, State::Gone)
+    }
+
+    #[inline(always)]
+    pub fn has(&self, flag: u16) -> bool {
+        self.flags & flag != 0
     }
 
     #[inline(always)]
     pub fn run(&self) -> Option<Run> {
         let Message { sequence, user, size_bytes, redeliveries } = self.message;
-        let run = Run { first: sequence, last: user, count: redeliveries.into(), first_bytes: size_bytes };
-        (self.state == State::Stored).then_some(run)
+        matches!(self.state, State::Stored | State::Passed | State::Overdue).then(|| Run {
+            first: sequence,
+            last: user,
+            count: redeliveries.into(),
+            first_bytes: size_bytes,
+            known: self.known,
+            is_exact: self.has(EXACT),
+            has_last: self.has(HAS_LAST),
+            is_sealed: self.has(SEALED),
+        })
+    }
+
+    /// Returns the entry's run if that is a part of the backlog.
+    #[inline(always)]
+    pub fn backlog(&self) -> Option<Run> {
+        self.run().filter(|_| self.state == State::Stored)
     }
 
     #[inline(always)]
@@ -145,8 +231,10 @@ pub struct Counts {
     pub requeued: u64,
     /// The messages that need a read, which is an estimate for runs.
     pub to_read: u64,
-    /// The part of `to_read` that is in runs.
+    /// The part of `to_read` that is in `Stored` runs.
     pub backlog: u64,
+    /// The entries that are passed or overdue.
+    pub gaps: u64,
 }
 
 impl Counts {
@@ -180,6 +268,7 @@ impl Counts {
             Cached | Requeued => Some((&mut self.cached_bytes, &mut self.cached)),
             Writing | WritingReserved => Some((&mut self.uncommitted_bytes, &mut self.cached)),
             Gone | Released | RequeuedWithoutBody | Stored | WritingUncached | WritingRemoved => None,
+            Passed | RequeuedPassed | Overdue => None,
         };
         if let Some((bytes, messages)) = bodies {
             change(bytes, size);
@@ -195,6 +284,10 @@ impl Counts {
                 change(&mut self.backlog, message.redeliveries.into());
             }
             RequeuedWithoutBody | WritingUncached => change(&mut self.to_read, 1),
+            Passed | RequeuedPassed | Overdue => {
+                change(&mut self.to_read, 1);
+                change(&mut self.gaps, 1);
+            }
             _ => {}
         }
         change(&mut self.requeued, state.is_requeued().into());

@@ -2,36 +2,45 @@
 //! [`Counts`], and the caller passes the difference on to the trackers.
 //!
 //! # Invariants
-//! 1. Only the oldest message that is not in flight is delivered, and none from the oldest uncommitted one on.
-//! 2. No run lies before a delivered message. A read of the backlog therefore never brings an acknowledged message
-//!    back, however late the store deletes its row.
+//! 1. Only the oldest message that is neither in flight nor passed is delivered, and none from the oldest uncommitted
+//!    one on.
+//! 2. No run includes the number of a delivered message. A read therefore never brings an acknowledged message back,
+//!    however late the store deletes its row.
 //! 3. An entry gives up its body before the store discards it, so a panic there cannot make anybody free it twice.
 
 // | File | Purpose |
 // |---|---|
 // | this file | Pushes, commits, and queries |
 // | `deliveries.rs` | Messages in flight, and requeued ones |
-// | `pages.rs` | Choosing the range of a read, and taking over its page |
-// | `removals.rs` | Evictions, removals and purges |
+// | `queries.rs`, `pages.rs` | Choosing the range of a read, and taking over its page |
+// | `gaps.rs`, `ledger.rs` | Finding the messages that a page leaves out, and keeping track of them |
+// | `evictions.rs`, `removals.rs` | Evictions; removals and purges |
 // | `entry.rs`, `entries.rs` | The states of a message, and the list of entries |
 // | `ranges.rs` | A set of sequence numbers |
 
 mod deliveries;
 mod entries;
 mod entry;
+mod evictions;
+mod gaps;
+mod ledger;
 mod pages;
+mod queries;
 mod ranges;
 mod removals;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
 pub use entry::{Counts, Run, State};
-pub use pages::Query;
+pub use ledger::{Lack, Ledger, Stage, Wait};
+pub use pages::Page;
+pub use queries::Query;
 
 use crate::cursor::{Message, Store};
 use crate::error::messages::NEW_SEQUENCE;
 use crate::error::{Error, Result};
 use crate::memory::Heap;
+use allocator_api2::boxed::Box;
 use entries::Entries;
 use entry::Entry;
 use ranges::Ranges;
@@ -42,10 +51,18 @@ pub struct Messages<S: Store> {
     pub counts: Counts,
     /// How often a cached message has been evicted.
     pub evictions: u64,
+    /// False for a store that expires rows by itself, whose pages may leave out any message.
+    pub checks_pages: bool,
+    /// It exists only while pages leave something out.
+    pub ledger: Option<Box<Ledger, Heap>>,
+    /// Whether the queue has dropped the last page's rows behind a gap.
+    has_cut_page: bool,
     entries: Entries,
     last_sequence: u64,
+    /// Only messages in flight and unfinished writes are left up to this sequence number.
+    removed_through: u64,
     /// The sequence numbers within or between runs whose rows may exist although they are not the queue's: aborted and
-    /// purged messages, and the gaps between opened ranges.
+    /// purged messages, and the gaps between opened ranges. Some removed messages are here too, which keeps runs exact.
     withdrawn: Ranges,
     /// While any message is requeued, this is the lowest one, and none is above `last_requeued`.
     first_requeued: u64,
@@ -58,13 +75,17 @@ pub struct Messages<S: Store> {
 
 /// Adding messages.
 impl<S: Store> Messages<S> {
-    pub fn new(store: S, heap: &Heap) -> Messages<S> {
+    pub fn new(store: S, checks_pages: bool, heap: &Heap) -> Messages<S> {
         Messages {
             store,
             counts: Counts::default(),
             evictions: 0,
+            checks_pages,
+            ledger: None,
+            has_cut_page: false,
             entries: Entries::new(heap),
             last_sequence: 0,
+            removed_through: 0,
             withdrawn: Ranges::new(heap),
             first_requeued: 0,
             last_requeued: 0,
@@ -92,23 +113,13 @@ impl<S: Store> Messages<S> {
     #[inline(always)]
     pub fn push(&mut self, message: Message, state: State) {
         self.last_sequence = message.sequence;
-        self.count(&Entry { message, state });
-        self.entries.push(Entry { message, state });
+        self.count(&Entry::new(message, state));
+        self.entries.push(Entry::new(message, state));
     }
 
     /// Appends committed messages that are only in the store, after `prepare_push`.
     pub fn push_run(&mut self, run: Run) {
-        self.last_sequence = run.last;
-        let last = (self.entries.next..self.entries.end).next_back();
-        if let Some(at) = last
-            && let Some(earlier) = self.entries[at].run()
-        {
-            self.replace(at, Entry::stored(earlier.followed_by(run)));
-        } else {
-            let entry = Entry::stored(run);
-            self.count(&entry);
-            self.entries.push(entry);
-        }
+        self.append_run(run, false);
     }
 
     /// Appends a recovered range. Any rows between it and the previous message are not the queue's.
@@ -117,7 +128,43 @@ impl<S: Store> Messages<S> {
         if self.entries.next < self.entries.end && self.last_sequence + 1 < run.first {
             self.withdraw(self.last_sequence + 1, run.first - 1)?;
         }
-        Ok(self.push_run(run))
+        let at = self.append_run(run, true);
+        // Rows that the count has left out would otherwise make up for later messages that a read skips.
+        Ok(self.seal_unless_exact(at))
+    }
+
+    /// Returns the position of the run that now ends with these messages.
+    #[inline(always)]
+    fn append_run(&mut self, run: Run, ignores_seal: bool) -> usize {
+        self.last_sequence = run.last;
+        let last = (self.entries.next..self.entries.end).next_back();
+        if let Some(at) = last
+            && let Some(earlier) = self.entries[at].backlog().filter(|it| ignores_seal || !it.is_sealed)
+        {
+            let joined = self.join(earlier, run);
+            self.replace(at, Entry::stored(joined));
+        } else {
+            let entry = Entry::stored(run);
+            self.count(&entry);
+            self.entries.push(entry);
+        }
+        self.entries.end - 1
+    }
+
+    #[inline(always)]
+    fn join(&mut self, earlier: Run, later: Run) -> Run {
+        let next = earlier.last + 1;
+        let run = earlier.followed_by(later, next == later.first || self.withdrawn.skip(next) == later.first);
+        if let Some(ledger) = &mut self.ledger {
+            ledger.join_doubts(&earlier, &later);
+        }
+        run
+    }
+
+    fn seal_unless_exact(&mut self, at: usize) {
+        if let Some(run) = self.entries[at].backlog().filter(|run| !run.is_exact && self.checks_pages) {
+            self.replace(at, Entry::stored(Run { is_sealed: true, ..run }));
+        }
     }
 
     /// Commits the oldest write if it has this sequence number and is simply cached, and returns its size.
@@ -139,18 +186,18 @@ impl<S: Store> Messages<S> {
     /// Returns the position, the state and the size of an uncommitted message.
     pub fn find_write(&self, sequence: u64) -> Option<(usize, State, u32)> {
         let at = self.entries.find(sequence)?;
-        let Entry { message, state } = self.entries[at];
+        let Entry { message, state, .. } = self.entries[at];
         state.is_uncommitted().then_some((at, state, message.size_bytes))
     }
 
     /// Commits the write at a position. It evicts a cached message unless `may_stay` is true.
     pub fn commit(&mut self, at: usize, may_stay: bool) {
-        let Entry { message, state } = self.entries[at];
+        let Entry { message, state, .. } = self.entries[at];
         if state == State::WritingRemoved {
             return self.abort(at);
         }
         if state.owns_body() && may_stay {
-            self.replace(at, Entry { message, state: State::Cached });
+            self.replace(at, Entry::new(message, State::Cached));
         } else {
             self.evictions += u64::from(state.owns_body());
             self.replace_and_discard(at, Entry::stored(Run::of(&message)));
@@ -179,13 +226,14 @@ impl<S: Store> Messages<S> {
         }
     }
 
-    /// Returns whether both entries are runs, and then extends the later one. The caller closes the gap.
+    /// Extends the later entry if both are runs that may be joined, and returns whether they are. The caller closes the
+    /// gap.
     fn merge_runs(&mut self, earlier: usize, later: usize) -> bool {
-        let (Some(first), Some(second)) = (self.entries[earlier].run(), self.entries[later].run()) else {
-            return false;
-        };
+        let first = self.entries[earlier].backlog().filter(|run| !run.is_sealed);
+        let (Some(first), Some(second)) = (first, self.entries[later].backlog()) else { return false };
         self.replace(earlier, Entry::tombstone(first.first));
-        self.replace(later, Entry::stored(first.followed_by(second)));
+        let joined = self.join(first, second);
+        self.replace(later, Entry::stored(joined));
         true
     }
 
@@ -258,10 +306,10 @@ impl<S: Store> Messages<S> {
             .map(|at| &self.entries[at]);
         let mut entries = entries.filter(|entry| entry.state.needs_read()).peekable();
         let last = entries.peek()?.last();
-        let first = match self.next_position().filter(|_| self.must_read()) {
+        let first = match self.next_position().filter(|_| self.must_read() && self.counts.gaps == 0) {
             Some(at) => &self.entries[at],
             None => entries.find(|entry| {
-                left -= entry.run().map_or(1, |run| run.count);
+                left -= entry.backlog().map_or(1, |run| run.count);
                 left == 0
             })?,
         };
@@ -271,7 +319,6 @@ impl<S: Store> Messages<S> {
     /// Frees the spare memory of a queue that has become idle.
     pub fn trim(&mut self) {
         self.entries.trim();
-        self.forget_withdrawn();
     }
 
     /// It skips a long list, or debug builds would take quadratic time.
@@ -281,7 +328,8 @@ impl<S: Store> Messages<S> {
         }
         self.entries.check_invariants();
         let mut counts = Counts::default();
-        for Entry { message, state } in (self.entries.start..self.entries.end).map(|at| self.entries[at]) {
+        for Entry { message, state, .. } in (self.entries.start..self.entries.end).map(|at| self.entries[at])
+        {
             if state.is_requeued() {
                 assert_eq!(message.sequence == self.first_requeued, counts.requeued == 0);
                 assert!(message.sequence <= self.last_requeued);

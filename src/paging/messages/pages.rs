@@ -1,182 +1,272 @@
-//! Chooses the range of a read, and takes over its page.
+//! Takes over the page of a read.
 //!
 //! The queue can change during a read. It keeps a row only if it still lacks that message, so neither a purge nor an
-//! eviction needs to know about the read. Only a removal does, because a run does not record which messages it has
-//! lost.
+//! eviction needs to know about the read. Only a removal does, because a run does not always record which messages it
+//! has lost.
 
 use super::Messages;
-use super::entry::{Entry, Run, State};
-use super::ranges::Ranges;
+use super::entry::{EXCUSED, Entry, LATE, Run, State};
+use super::gaps::Verdict;
+use super::ledger::Lack;
+use super::queries::Query;
 use crate::cursor::{Message, Store};
 use crate::error::Result;
 
-/// A read remembers at most this many ranges of removed messages.
-const MAX_REMOVED: usize = 4096;
-
-/// The messages that one read is for.
-pub struct Query {
-    /// Its `count` includes the rows in the range that the queue does not need.
-    pub range: Run,
-    /// Whether the range is of requeued messages instead of the backlog.
-    pub is_reread: bool,
-    /// The messages in the range that were removed during the read.
-    removed: Ranges,
-    /// `removed` is complete up to this sequence number, so later rows cannot be trusted.
-    trusted_through: u64,
+/// The valid answer to a query.
+pub struct Page<'a> {
+    /// All that the store has from the start of the query's range up to `through`.
+    pub rows: &'a [Message],
+    pub through: u64,
+    /// Whether the store has returned no row at all, as opposed to none that had room.
+    pub is_empty: bool,
+    /// Whether the broker may be about to report the removal of messages that the page leaves out.
+    pub may_pass: bool,
+    /// How many ranges the queue may use to remember rows for such reports.
+    pub most_ranges: usize,
 }
 
-impl Query {
-    pub fn note_removal(&mut self, sequence: u64) {
-        if self.is_reread || !(self.range.first..=self.trusted_through).contains(&sequence) {
-            return;
-        }
-        let forgotten = match self.removed.insert(sequence, sequence) {
-            Ok(()) if self.removed.len() <= MAX_REMOVED => None,
-            Ok(()) => self.removed.pop(),
-            Err(_) => Some(sequence),
-        };
-        self.trusted_through = forgotten.map_or(self.trusted_through, |it| self.trusted_through.min(it - 1));
+impl<'a> Page<'a> {
+    fn take_rows(&mut self, count: usize) -> &'a [Message] {
+        self.rows.split_off(..count).unwrap_or_default()
     }
 
-    pub fn has_removals(&self) -> bool {
-        !self.removed.is_empty()
+    fn rows_through(&self, sequence: u64) -> &'a [Message] {
+        &self.rows[..self.rows.partition_point(|row| row.sequence <= sequence)]
     }
 }
 
 impl<S: Store> Messages<S> {
-    /// Returns the next read, unless a page or more of cached messages comes before it.
-    pub fn next_query(&self, page_messages: usize) -> Option<Query> {
-        let at = self.next_position()?;
-        if self.entries[at].state != State::RequeuedWithoutBody {
-            let mut waiting = (self.entries.next..self.entries.oldest_write).take(page_messages);
-            return self
-                .backlog_query(waiting.find(|at| self.entries[*at].state == State::Stored)?, page_messages);
-        }
-        let end = self.entries.first_above(self.last_requeued).min(at + page_messages);
-        let last = (at..end).rfind(|at| self.entries[*at].state == State::RequeuedWithoutBody)?;
-        let (last, count) = (self.entries[last].first(), (last - at + 1) as u64);
-        Some(self.query(Run { last, count, ..Run::of(&self.entries[at].message) }, true))
-    }
-
-    /// The range includes the later runs within a page, because one read with some needless rows is cheaper than
-    /// several.
-    fn backlog_query(&self, at: usize, page_messages: usize) -> Option<Query> {
-        let mut range = self.entries[at].run()?;
-        let (mut rows, mut stored) = (range.count, range.count);
-        for entry in (at + 1..self.entries.oldest_write).map(|at| &self.entries[at]) {
-            if rows >= page_messages as u64 || stored >= self.counts.backlog {
-                break;
-            }
-            rows += entry.run().map_or((entry.state == State::Cached).into(), |run| run.count);
-            if let Some(run) = entry.run() {
-                (range.last, range.count, stored) = (run.last, rows, stored + run.count);
+    /// Takes over a page, and lowers its `through` to the last number that the queue has got past. Returns the messages
+    /// that the queue has to wait for. It discards the rows that it does not use, even if an allocation fails.
+    pub fn load(&mut self, query: &Query, page: &mut Page<'_>) -> Result<Option<Lack>> {
+        page.through = page.through.min(query.trusted_through);
+        let result = self.load_rows(query, page);
+        page.take_rows(page.rows.len()).iter().for_each(|row| self.store.discard(row));
+        if let Ok(lack) = result {
+            self.has_cut_page = lack.is_some();
+            if let Some(ledger) = self.ledger.as_mut().filter(|_| page.through >= query.first) {
+                ledger.note_progress(page.through);
             }
         }
-        Some(self.query(range, false))
-    }
-
-    fn query(&self, range: Run, is_reread: bool) -> Query {
-        Query { range, is_reread, removed: Ranges::new(self.entries.heap()), trusted_through: range.last }
-    }
-
-    /// Takes over valid rows, which are all that the store has from the start of the query's range up to `through`.
-    /// If an allocation fails, it discards the rows that it has no entries for, which are then read again.
-    pub fn load(&mut self, query: &Query, mut rows: &[Message], through: u64) -> Result<()> {
-        let through = through.min(query.trusted_through);
-        let result = if query.is_reread {
-            Ok(self.restore_bodies(query.range.first, through, &mut rows))
-        } else {
-            self.load_runs(query, through, &mut rows)
-        };
-        rows.iter().for_each(|row| self.store.discard(row));
         self.entries.tidy();
         self.forget_withdrawn();
         result
     }
 
-    fn load_runs(&mut self, query: &Query, through: u64, rows: &mut &[Message]) -> Result<()> {
-        let first = query.range.first;
-        let mut at = self.entries.find(first).unwrap_or_else(|| self.entries.first_above(first));
-        while at < self.entries.oldest_write && self.entries[at].first() <= through {
-            match self.entries[at].run() {
+    fn load_rows(&mut self, query: &Query, page: &mut Page<'_>) -> Result<Option<Lack>> {
+        if page.is_empty {
+            if let Some(lack) = self.check_empty_page(query, page)? {
+                page.through = query.first - 1;
+                return Ok(Some(lack));
+            }
+        } else if let Some(ledger) = &mut self.ledger {
+            ledger.empty_range = None;
+        }
+        if query.is_reread { self.restore_bodies(query.first, page) } else { self.load_runs(query, page) }
+    }
+
+    /// An empty page is often a busy database's answer, and it would end the whole backlog. So the queue believes it
+    /// only as far as the previous page was empty too, and not at all if any of its runs lacks a message.
+    fn check_empty_page(&mut self, query: &Query, page: &mut Page<'_>) -> Result<Option<Lack>> {
+        let previous = self.open_ledger()?.empty_range.replace(query.first..=page.through);
+        let Some(previous) = previous.filter(|range| range.contains(&query.first)) else {
+            page.through = query.first - 1;
+            return Ok(None);
+        };
+        let from = self.first_position(query);
+        let lacks = (from..self.entries.first_above(page.through).min(self.entries.oldest_write))
+            .filter(|at| !query.is_reread && self.entries[*at].state != State::Passed)
+            .filter_map(|at| self.lack_of_run(query, &self.entries[at].run()?, &[], page.through));
+        let lack =
+            lacks.reduce(|all, it| Lack { last: it.last, messages: all.messages + it.messages, ..all });
+        page.through = page.through.min(*previous.end());
+        let is_given_up = |lack: &Lack| self.wait().is_some_and(|wait| wait.gives_up(lack));
+        Ok(lack.filter(|lack| !is_given_up(lack)).map(|lack| Lack { at: query.first, ..lack }))
+    }
+
+    fn first_position(&self, query: &Query) -> usize {
+        self.entries.find(query.first).unwrap_or_else(|| self.entries.first_above(query.first))
+    }
+
+    fn load_runs(&mut self, query: &Query, page: &mut Page<'_>) -> Result<Option<Lack>> {
+        let mut at = self.first_position(query);
+        while at < self.entries.oldest_write && self.entries[at].first() <= page.through {
+            let entry = self.entries[at];
+            match entry.run().filter(|_| entry.state != State::Passed) {
                 // The messages before a page that was read ahead have been evicted.
-                Some(run) if run.first < first => break,
+                Some(run) if run.first < query.first => page.through = query.first - 1,
                 Some(run) => {
-                    self.discard_below(run.first, rows);
-                    let count = rows.partition_point(|row| row.sequence <= run.last.min(through));
-                    at = self.fill_run(at, run, &rows[..count], through, query)?;
-                    *rows = &rows[count..];
+                    self.discard_below(run.first, page);
+                    let rows = page.rows_through(run.last.min(page.through));
+                    let lack = self.lack_of_run(query, &run, rows, page.through);
+                    let can_pass = lack.is_some() && self.can_pass(&entry, &run, rows, page.through);
+                    let verdict = self.judge(lack, page, can_pass)?;
+                    at = self.fill_run(at, run, verdict, query, page)?;
+                    if let Verdict::Wait(lack) = verdict {
+                        return Ok(Some(lack));
+                    }
                 }
                 None => {}
             }
             at += 1;
         }
-        Ok(())
+        Ok(None)
     }
 
-    fn discard_below(&mut self, sequence: u64, rows: &mut &[Message]) {
-        while let [row, rest @ ..] = *rows
-            && row.sequence < sequence
-        {
-            *rows = rest;
+    fn discard_below(&mut self, sequence: u64, page: &mut Page<'_>) {
+        while let Some(row) = page.rows.first().filter(|row| row.sequence < sequence) {
+            page.take_rows(1);
             self.store.discard(row);
         }
     }
 
-    /// Replaces a run with its rows, and with what is left of it after `through`. Returns the last position of those.
+    pub(super) fn wants(&self, query: &Query, row: &Message) -> bool {
+        !self.withdrawn.contains(row.sequence) && !query.removed.contains(row.sequence)
+    }
+
+    /// Replaces a run with its rows, the gaps that the queue passes, and what is left of the run. Returns the last
+    /// position of those.
     fn fill_run(
         &mut self,
         at: usize,
         run: Run,
-        rows: &[Message],
-        through: u64,
+        verdict: Verdict,
         query: &Query,
+        page: &mut Page<'_>,
     ) -> Result<usize> {
-        let rest_start = Some(self.withdrawn.skip(through + 1)).filter(|first| *first <= run.last);
-        let entries = rows.len() + usize::from(rest_start.is_some());
+        if let Verdict::Wait(lack) = verdict {
+            page.through = lack.at - 1;
+        }
+        let (entry, end) = (self.entries[at], run.last.min(page.through));
+        let rows = page.rows_through(end);
+        let mut rest = self.rest_of(&run, verdict, query, rows, page.through);
+        let (passed_from, passed_count) = match verdict {
+            Verdict::Pass(_) if run.is_exact => (run.first, self.gaps(rows, run.first, end).count()),
+            Verdict::Pass(_) if rest.is_none() => {
+                (self.gaps(rows, run.first, end).last().map_or(0, |it| it.0), 1)
+            }
+            _ => (u64::MAX, 0),
+        };
+        let doubt = match verdict {
+            _ if run.is_exact || !self.checks_pages => None,
+            Verdict::Pass(lack) if rest.is_none() => Some((lack.first, lack.last)),
+            _ => rest.filter(|rest| rest.known > 0).and_then(|_| self.doubt_after(&run, rows, end)),
+        };
+        if doubt.is_some() {
+            self.open_ledger()?;
+        }
+        let entries = rows.len() + passed_count + usize::from(rest.is_some());
         let last = self.entries.open_gap(at, entries.saturating_sub(1))?;
+
         self.replace(last, Entry::tombstone(run.first));
-        if let Some(first) = rest_start {
-            let mut rest = Run::spanning(first, run.last);
-            // The estimate for a range that was read to its end no longer matters, and one that was too low is
-            // worthless.
-            let is_complete = through == query.range.last && run.first == query.range.first;
-            let passed = if is_complete { query.range.count } else { rows.len() as u64 };
-            if run.count > passed {
-                rest.count = rest.count.min(run.count - passed);
-            }
-            self.replace(last, Entry::stored(rest));
+        let has_doubt = self.ledger.as_mut().is_some_and(|ledger| {
+            let matters = doubt.is_some() && page.may_pass;
+            ledger.note_found(&run, if matters { rows } else { &[] }, page.most_ranges);
+            ledger.set_doubt(&run, doubt)
+        });
+        if let Some(rest) = &mut rest {
+            // A count proves little before the end of its run, which a busy queue would otherwise never reach.
+            rest.is_sealed |= doubt.is_some() || !run.is_exact && matches!(verdict, Verdict::Wait(_));
+            rest.known = if doubt.is_none() || has_doubt { rest.known } else { 0 };
+            self.replace(last, entry.with_run(*rest));
         }
-        for (at, row) in (last + 1 - entries..).zip(rows) {
-            if self.withdrawn.contains(row.sequence) || query.removed.contains(row.sequence) {
-                self.entries.replace(at, Entry::tombstone(row.sequence));
-                self.store.discard(row);
-            } else {
-                self.entries.replace(at, Entry { message: *row, state: State::Cached });
-                self.counts.add(State::Cached, row);
+        let (mut to, mut expected) = (last + 1 - entries, run.first);
+        for row in page.take_rows(rows.len()).iter().map(Some).chain([None]) {
+            let gap_end = row.map_or(end, |row| row.sequence - 1);
+            if let Verdict::Pass(lack) = verdict
+                && let Some((first, last)) = self.gap(expected, gap_end).filter(|gap| gap.0 >= passed_from)
+            {
+                self.replace(to, Entry::passed(self.passed_run(&run, &lack, first, last)));
+                to += 1;
             }
+            let Some(row) = row else { break };
+            self.place_row(to, row, entry.state, query);
+            (to, expected) = (to + 1, row.sequence + 1);
         }
+        self.find_next_requeued(at, run.first);
         Ok(last)
     }
 
-    /// A requeued message whose row is absent has been deleted from the store, and leaves the queue.
-    fn restore_bodies(&mut self, first: u64, through: u64, rows: &mut &[Message]) {
-        for at in self.entries.first_above(first - 1)..self.entries.first_above(through) {
-            let Entry { message, state } = self.entries[at];
-            if state != State::RequeuedWithoutBody {
+    #[inline(always)]
+    fn place_row(&mut self, at: usize, row: &Message, run_state: State, query: &Query) {
+        if !self.wants(query, row) {
+            self.entries.replace(at, Entry::tombstone(row.sequence));
+            self.store.discard(row);
+        } else if run_state == State::Overdue {
+            self.put_in_front(at, Entry { flags: LATE, ..Entry::new(*row, State::Requeued) });
+        } else {
+            self.entries.replace(at, Entry::new(*row, State::Cached));
+            self.counts.add(State::Cached, row);
+        }
+    }
+
+    /// Returns what is left of a run after its rows up to `through`.
+    fn rest_of(
+        &self,
+        run: &Run,
+        verdict: Verdict,
+        query: &Query,
+        rows: &[Message],
+        through: u64,
+    ) -> Option<Run> {
+        let (first, absent) = match verdict {
+            Verdict::Wait(lack) => (lack.at, 0),
+            _ if self.ends_by(run, through) => return None,
+            Verdict::Use { skipped } => (self.withdrawn.skip(through + 1), skipped),
+            Verdict::Pass(lack) => {
+                (self.withdrawn.skip(through + 1), u64::from(run.is_exact) * lack.messages)
+            }
+        };
+        let mut rest = Run { first, count: run.last - first + 1, first_bytes: 0, ..*run };
+        rest.lower_known(self.count_wanted(query, rows) + absent);
+        // The estimate for a range that was read to its end no longer matters, and one that was too low is worthless.
+        let is_complete = through == query.last && run.first == query.first;
+        let passed = if is_complete { query.rows } else { rows.len() as u64 };
+        if run.count > passed {
+            rest.count = rest.count.min(run.count - passed);
+        }
+        Some(rest)
+    }
+
+    /// Returns the doubtful range of a run once the queue has used its rows up to `end`.
+    fn doubt_after(&self, run: &Run, rows: &[Message], end: u64) -> Option<(u64, u64)> {
+        let earlier = self.ledger.as_ref().and_then(|ledger| ledger.doubt_of(run));
+        let gap = self.gaps(rows, run.first, end).next().map(|(first, _)| first);
+        Some((earlier.into_iter().chain(gap).min()?, run.last))
+    }
+
+    fn passed_run(&self, run: &Run, lack: &Lack, first: u64, last: u64) -> Run {
+        let messages = if run.is_exact { self.withdrawn.count_others(first, last) } else { lack.messages };
+        let has_last = run.has_last && last == run.last;
+        Run { is_exact: run.is_exact, has_last, ..Run::counted(first, last, messages) }
+    }
+
+    fn restore_bodies(&mut self, first: u64, page: &mut Page<'_>) -> Result<Option<Lack>> {
+        let (lack, is_late) = self.lack_of_requeued(first, page.through, page.rows).unzip();
+        let verdict = self.judge(lack, page, is_late == Some(false))?;
+        if let Verdict::Wait(lack) = verdict {
+            page.through = lack.at - 1;
+        }
+        for at in self.entries.first_above(first - 1)..self.entries.first_above(page.through) {
+            let entry = self.entries[at];
+            if entry.state != State::RequeuedWithoutBody {
                 continue;
             }
-            self.discard_below(message.sequence, rows);
-            if rows.first().is_some_and(|row| row.sequence == message.sequence)
-                && let Some(row) = rows.split_off_first()
-            {
-                let message = Message { redeliveries: message.redeliveries, ..*row };
-                self.replace(at, Entry { message, state: State::Requeued });
+            self.discard_below(entry.first(), page);
+            if let Some(row) = page.rows.first().filter(|row| row.sequence == entry.first()) {
+                let message = Message { redeliveries: entry.message.redeliveries, ..*row };
+                page.take_rows(1);
+                self.replace(at, Entry { message, state: State::Requeued, ..entry });
             } else {
-                self.replace(at, Entry::tombstone(message.sequence));
-                self.find_next_requeued(at);
+                let is_passed = matches!(verdict, Verdict::Pass(_)) && !entry.has(EXCUSED);
+                self.replace(
+                    at,
+                    Entry { state: if is_passed { State::RequeuedPassed } else { State::Gone }, ..entry },
+                );
+                self.find_next_requeued(at, entry.first());
             }
         }
+        Ok(lack.filter(|_| matches!(verdict, Verdict::Wait(_))))
     }
 
     /// Remembers the size of a row that had no room, if the next read will begin with it.

@@ -1,7 +1,7 @@
 //! Random calls against a simple model, with lists that are long enough for sweeps and for pages in their middle.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
-use super::{Messages, Query, Run, State};
+use super::{Messages, Page, Query, Run, State};
 use crate::cursor::{Fetch, Message, Store};
 use crate::memory::Heap;
 use crate::random::{Random, rounds, sampled};
@@ -41,7 +41,13 @@ struct Model {
     waiting: BTreeMap<u64, u32>,
     in_flight: BTreeMap<u64, u32>,
     uncommitted: BTreeSet<u64>,
+    /// Deleted rows whose removal is still to be reported.
+    unreported: BTreeSet<u64>,
     last: u64,
+    removed_through: u64,
+    /// Whether reads skip rows. The queue must then still deliver all messages, because its runs stay exact.
+    is_faulty: bool,
+    most_ranges: usize,
     read: Option<(Query, Vec<u64>)>,
 }
 
@@ -93,28 +99,51 @@ impl Model {
 
     fn deliver(&mut self) {
         let oldest_write = self.uncommitted.first().copied().unwrap_or(u64::MAX);
+        let is_due = |sequence: &&u64| !self.is_faulty && !self.unreported.contains(sequence);
+        let due = self.waiting.keys().find(is_due).copied().unwrap_or(u64::MAX);
         match self.queue.deliver() {
             Some(message) => {
-                assert_eq!(self.waiting.pop_first(), Some((message.sequence, message.redeliveries)));
-                assert!(message.sequence < oldest_write && self.queue.store.alive.contains(&message.user));
+                assert_eq!(self.waiting.remove(&message.sequence), Some(message.redeliveries));
+                assert!(message.sequence <= due && message.sequence < oldest_write);
+                assert!(self.queue.store.alive.contains(&message.user));
                 self.in_flight.insert(message.sequence, message.redeliveries);
             }
             None if self.queue.must_read() => self.read(),
-            None => assert!(self.waiting.keys().next().is_none_or(|next| *next >= oldest_write)),
+            None if self.queue.take_late().is_some() => assert!(self.is_faulty),
+            None => assert!(due >= oldest_write),
         }
     }
 
     /// Starts a read, or completes the one in progress.
     fn read(&mut self) {
         if let Some((query, rows)) = self.read.take() {
-            let page = Vec::from_iter(rows.iter().map(|sequence| self.queue.store.load(*sequence)));
-            return self.queue.load(&query, &page, rows.last().copied().unwrap_or(query.range.last)).unwrap();
+            let rows = Vec::from_iter(rows.iter().map(|sequence| self.queue.store.load(*sequence)));
+            let (through, may_pass) =
+                (rows.last().map_or(query.last, |row| row.sequence), !self.random.one_in(4));
+            let mut page = Page {
+                rows: &rows,
+                through,
+                is_empty: rows.is_empty(),
+                may_pass,
+                most_ranges: self.most_ranges,
+            };
+            if let Some(lack) = self.queue.load(&query, &mut page).unwrap().filter(|_| !self.is_faulty) {
+                let gone = self.unreported.range(lack.first..=lack.last).count();
+                assert!(
+                    lack.messages <= gone as u64,
+                    "the queue waits for a message that nobody will report"
+                );
+            }
+            return self.queue.tidy_ledger();
         }
         let page_messages = [1, 7, 200][self.random.below(3) as usize];
-        self.read = self.queue.next_query(page_messages).map(|query| {
-            let rows =
-                self.rows.range(query.range.first..=query.range.last).take(page_messages).copied().collect();
-            (query, rows)
+        let span = [u64::MAX, u64::MAX, 50][self.random.below(3) as usize];
+        self.read = self.queue.next_query(page_messages, span).map(|query| {
+            let rows = self
+                .rows
+                .range(query.first..=query.last)
+                .filter(|_| !(self.is_faulty && self.random.one_in(20)));
+            (query, rows.take(page_messages).copied().collect())
         });
     }
 
@@ -124,7 +153,8 @@ impl Model {
             0 => self.queue.release(at),
             1 => _ = self.queue.mark_sent(sequence),
             2 => {
-                self.waiting.insert(sequence, self.in_flight.remove(&sequence).unwrap() + 1);
+                let redeliveries = self.in_flight.remove(&sequence).unwrap() + 1;
+                self.waiting.extend((sequence > self.removed_through).then_some((sequence, redeliveries)));
                 self.queue.requeue(at, true);
             }
             _ => {
@@ -135,18 +165,32 @@ impl Model {
         }
     }
 
-    fn remove(&mut self) {
-        let Some(sequence) = self.choose(|model, from| model.rows.range(from..).next().copied()) else {
+    fn delete(&mut self) {
+        let sequence = self.choose(|model, from| model.rows.range(from..).next().copied());
+        self.unreported.extend(sequence.filter(|sequence| self.rows.remove(sequence)));
+    }
+
+    fn report(&mut self) {
+        let Some(sequence) = self.choose(|model, from| model.unreported.range(from..).next().copied()) else {
             return;
         };
-        self.rows.remove(&sequence);
+        self.unreported.remove(&sequence);
         self.waiting.remove(&sequence).or(self.in_flight.remove(&sequence));
         if let Some((query, _)) = &mut self.read {
-            query.note_removal(sequence);
+            query.note_removal(sequence, self.most_ranges);
         }
-        if let (_, Some(unsent)) = self.queue.remove(sequence) {
+        if let (_, Some(unsent)) = self.queue.remove(sequence, self.most_ranges) {
             self.queue.store.discard(&unsent);
         }
+        self.queue.tidy_ledger();
+    }
+
+    fn remove_through(&mut self) {
+        let sequence = self.waiting.keys().next().map_or(u64::MAX, |first| first + self.random.below(30));
+        self.removed_through = self.removed_through.max(sequence.min(self.last));
+        self.waiting = self.waiting.split_off(&(self.removed_through + 1));
+        self.queue.remove_through(sequence);
+        self.queue.tidy_ledger();
     }
 
     fn act(&mut self, action: u64, gaps: u64) {
@@ -157,7 +201,7 @@ impl Model {
             5..9 => self.end_write(),
             9..16 => self.deliver(),
             16..22 => self.end_delivery(action - 16),
-            22 => self.remove(),
+            22 => self.delete(),
             23 => self.read(),
             24 if self.random.one_in(20) => {
                 let most = self.random.below(self.queue.counts.cached_bytes + 1);
@@ -167,8 +211,12 @@ impl Model {
             26 if self.random.one_in(300) => {
                 self.waiting.retain(|sequence, _| self.uncommitted.contains(sequence));
                 self.queue.clear();
+                self.queue.tidy_ledger();
             }
             27 if self.random.one_in(20) => self.queue.trim(),
+            28..30 => self.report(),
+            30 if self.random.one_in(5) => self.queue.review_gaps(),
+            31 if self.random.one_in(20) => self.remove_through(),
             _ => {}
         }
     }
@@ -177,14 +225,25 @@ impl Model {
 #[test]
 fn random_calls_agree_with_a_simple_model() {
     for seed in 0..sampled(100) * rounds() {
-        let queue = Messages::new(Bodies::default(), &Heap::default());
-        let (rows, waiting, in_flight, uncommitted) = Default::default();
-        let random = Random::new(seed);
-        let mut model = Model { queue, random, rows, waiting, in_flight, uncommitted, last: 0, read: None };
+        let (rows, waiting, in_flight, uncommitted, unreported) = Default::default();
+        let mut model = Model {
+            queue: Messages::new(Bodies::default(), true, &Heap::default()),
+            random: Random::new(seed),
+            rows,
+            waiting,
+            in_flight,
+            uncommitted,
+            unreported,
+            last: 0,
+            removed_through: 0,
+            is_faulty: seed.is_multiple_of(4),
+            most_ranges: if seed % 8 > 4 { 4 } else { 4096 },
+            read: None,
+        };
         let (gaps, longest_burst) = (1 + seed % 2 * 3, [3, 40, 1500][seed as usize % 3]);
         let mut steps = 0;
         while steps < 20_000 {
-            let (action, burst) = (model.random.below(28), 1 + model.random.below(longest_burst));
+            let (action, burst) = (model.random.below(32), 1 + model.random.below(longest_burst));
             (0..burst).for_each(|_| model.act(action, gaps));
             model.queue.check_invariants(usize::MAX);
             assert_eq!(model.queue.counts.in_flight, model.in_flight.len() as u64, "seed {seed}");
@@ -193,7 +252,11 @@ fn random_calls_agree_with_a_simple_model() {
         while !model.uncommitted.is_empty() {
             model.end_write();
         }
-        while model.queue.has_next() || !model.in_flight.is_empty() {
+        while !model.unreported.is_empty() {
+            model.report();
+        }
+        while model.queue.has_next() || model.queue.counts.gaps > 0 || !model.in_flight.is_empty() {
+            model.queue.review_gaps();
             model.deliver();
             model.end_delivery(3);
         }

@@ -37,8 +37,8 @@ impl Scheduler {
             && bytes <= queue.own_room()
             && !self.reads.has_starved()
             && self.may_take_slot(queue)
-            && let Some(query) = queue.messages.next_query(queue.options.page_messages)
-            && query.range.count.saturating_mul(self.usual_bytes(queue, &query)) >= page_bytes
+            && let Some(query) = queue.next_query()
+            && query.rows.saturating_mul(self.usual_bytes(queue, &query)) >= page_bytes
             && self.memory.reserve(&mut queue.account, bytes, Offer::without_loan(room.free)) > 0
         {
             queue.history.bytes_cause = ReadCause::FullPage;

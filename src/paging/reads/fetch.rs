@@ -1,6 +1,6 @@
 //! Calls the store, and takes over its answer.
 
-use super::super::messages::Query;
+use super::super::messages::{Page, Query};
 use super::super::queue::Queue;
 use super::super::scheduler::Scheduler;
 use super::{CALLS_PER_PAGE, Read, Running};
@@ -12,7 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 impl Running {
     fn fetch(&self) -> Fetch {
-        Fetch { first: self.query.range.first, last: self.query.range.last, max_bytes: self.max_bytes }
+        Fetch { first: self.query.first, last: self.query.last, max_bytes: self.max_bytes }
     }
 }
 
@@ -23,8 +23,7 @@ pub fn bytes_of(rows: &[Message]) -> u64 {
 impl Scheduler {
     /// Starts a read for the bytes that the queue has reserved. Even with none, the store returns one message.
     pub(super) fn fetch<S: Store>(&mut self, queue: &mut Queue<S>, query: Query) {
-        let max_messages =
-            (query.range.last - query.range.first + 1).min(queue.max_messages() as u64) as usize;
+        let max_messages = (query.last - query.first + 1).min(queue.max_messages() as u64) as usize;
         let reserved_bytes = queue.account.reserved_bytes;
         let more = max_messages.saturating_sub(self.reads.page.len());
         if let Err(error) = reserve(&mut self.reads.page, more) {
@@ -77,22 +76,26 @@ impl Scheduler {
             self.load_page(queue, &read, page)
         });
         let cause = result.unwrap_or_else(|error| {
-            let asked = read.query.range.count.min(read.max_messages as u64) as usize;
-            queue.history.note_failure(asked);
+            queue.history.note_failure(&read.query, read.max_messages);
             self.reads.failed_in_a_row += u64::from(read.round.is_some());
-            // After a purge, no pull would want the page, and the error would hit one for a later message.
-            if queue.messages.has_next() {
-                self.set_read(queue, Read::Failed(error));
-            }
-            queue.totals.failed_reads += 1;
-            self.counters.failed_reads.add(1);
+            self.fail_read(queue, error);
             ReadCause::ReadFailure
         });
         queue.history.last_cause = Some(cause);
         self.counters.read_causes[cause as usize].add(1);
         self.release_unused_page(queue);
         self.reads.delay += CALLS_PER_PAGE;
+        self.follow_gaps(queue);
         self.finish(queue);
+    }
+
+    fn fail_read<S: Store>(&mut self, queue: &mut Queue<S>, error: Error) {
+        // After a purge, no pull would want the page, and the error would hit one for a later message.
+        if queue.messages.has_next() {
+            self.set_read(queue, Read::Failed(error));
+        }
+        queue.totals.failed_reads += 1;
+        self.counters.failed_reads.add(1);
     }
 
     /// Takes over a valid page, and returns why it is not larger.
@@ -110,11 +113,13 @@ impl Scheduler {
         rest.iter().for_each(|row| queue.messages.store.discard(row));
         let through = match rest.first() {
             Some(next) => next.sequence - 1,
-            None => rows.last().map_or(read.query.range.last, |row| row.sequence),
+            None => rows.last().map_or(read.query.last, |row| row.sequence),
         };
         let cached_before = queue.messages.counts.cached;
         self.memory.spend(&mut queue.account, bytes_of(rows));
-        let result = self.change(queue, |messages| messages.load(&read.query, rows, through));
+        let (may_pass, most_ranges) = (self.may_pass(queue), self.gaps.most_lasting_ranges());
+        let mut used = Page { rows, through, is_empty: page.is_empty(), may_pass, most_ranges };
+        let result = self.change(queue, |messages| messages.load(&read.query, &mut used));
         if let Some(next) = rest.first() {
             queue.messages.expect(&read.query, next);
         }
@@ -130,10 +135,22 @@ impl Scheduler {
             self.reads.usual_bytes = bytes_of(page) / page.len() as u64;
         }
         let cause = queue.explain(read, page, loaded, cut_by);
-        let has_backlog = queue.messages.counts.backlog > 0;
-        queue.history.note_success(queue.options.page_messages);
+        let has_advanced = used.through >= read.query.first;
+        queue.history.note_success(queue.options.page_messages, !page.is_empty(), has_advanced);
         self.reads.failed_in_a_row = 0;
-        queue.history.count_catch_up(loaded, through == read.query.range.last, has_backlog, &self.counters);
+        if let Ok(Some(lack)) = result {
+            // The next page must not shrink as it does after other failures, or it could pass the gap without proof.
+            if let Some(error) = self.wait_for(queue, lack, page.is_empty()) {
+                self.fail_read(queue, error);
+            }
+            return Ok(ReadCause::ReadFailure);
+        }
+        if page.is_empty() && !has_advanced {
+            queue.history.count_unconfirmed_end(&self.counters);
+        } else {
+            let has_backlog = queue.messages.counts.backlog > 0;
+            queue.history.count_catch_up(loaded, through == read.query.last, has_backlog, &self.counters);
+        }
         Ok(cause)
     }
 

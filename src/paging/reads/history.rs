@@ -17,6 +17,9 @@ use crate::cursor::{Message, ReadCause, Store};
 /// it.
 const FAILURE_DIVISOR: usize = 4;
 
+/// Failures do not shorten the range of a read below 2 to this power, which no store takes long to scan.
+const MIN_SPAN_BITS: u32 = 12;
+
 /// Why a store has returned a page that seemed to have room for more.
 #[derive(Clone, Copy, PartialEq)]
 enum Explanation {
@@ -38,6 +41,8 @@ enum CatchUp {
 pub struct ReadHistory {
     /// The most messages for the next read, which failures lower.
     pub page_messages: usize,
+    /// How often the range of the next read is halved, starting from all sequence numbers.
+    halvings: u8,
     has_failed: bool,
     /// Whether a review has found the queue waiting for memory. It then asks the parents for a larger page, and at its
     /// own limit, it resumes as soon as one message fits.
@@ -61,6 +66,7 @@ impl ReadHistory {
     pub fn new(page_messages: usize) -> ReadHistory {
         ReadHistory {
             page_messages,
+            halvings: 0,
             has_failed: false,
             is_overdue: false,
             asked_at: 0,
@@ -79,14 +85,26 @@ impl ReadHistory {
         self.has_failed
     }
 
-    pub fn note_failure(&mut self, asked_messages: usize) {
+    /// Returns the most sequence numbers that the next read may cover.
+    pub fn span(&self) -> u64 {
+        u64::MAX >> self.halvings
+    }
+
+    pub fn note_failure(&mut self, query: &Query, max_messages: usize) {
+        // If even one row takes too long, the store may be scanning deleted ones, and only a shorter range ends that.
+        if !query.is_reread && (self.page_messages == 1 || self.halvings > 0) {
+            self.halvings =
+                ((query.last - query.first).leading_zeros() + 1).min(u64::BITS - MIN_SPAN_BITS) as u8;
+        }
+        let asked_messages = query.rows.min(max_messages as u64) as usize;
         (self.page_messages, self.has_failed) = ((asked_messages / FAILURE_DIVISOR).max(1), true);
     }
 
     /// Failures down to a single message suggest an outage, and not a store that cannot read large pages.
-    pub fn note_success(&mut self, whole_page: usize) {
+    pub fn note_success(&mut self, whole_page: usize, has_rows: bool, has_advanced: bool) {
         let raised = if self.page_messages == 1 { whole_page } else { self.page_messages * FAILURE_DIVISOR };
         (self.page_messages, self.has_failed) = (raised.min(whole_page), false);
+        self.halvings = if has_rows { 0 } else { self.halvings.saturating_sub(has_advanced.into()) };
     }
 
     pub fn note_open(&mut self) {
@@ -118,6 +136,13 @@ impl ReadHistory {
             (false, true) => ReadCause::NotCached,
             (false, false) => ReadCause::EndOfBacklog,
         }
+    }
+
+    /// Call it instead of `count_catch_up` after an empty page that the queue will read again.
+    pub fn count_unconfirmed_end(&self, counters: &Counters) {
+        counters
+            .catch_up_reads
+            .add(matches!(self.catch_up, CatchUp::Opened | CatchUp::AfterFirstRead { .. }).into());
     }
 
     /// Call it after a successful read.
@@ -174,7 +199,7 @@ impl<S: Store> Queue<S> {
                     None => Explanation::NoMoreRows,
                 };
         }
-        let has_reached_end = page.last().is_none_or(|row| row.sequence >= query.range.last);
+        let has_reached_end = page.last().is_none_or(|row| row.sequence >= query.last);
         history.lacked_memory_to_cache &= has_reached_end;
         let (bytes, largest) = (bytes_of(page), page.iter().map(|row| row.size_bytes).max().unwrap_or(0));
         let is_cut_by_failure = history.page_messages < self.options.page_messages;
@@ -191,7 +216,7 @@ impl<S: Store> Queue<S> {
             None => {
                 if !query.is_reread && !query.has_removals() {
                     history.unexplained_bytes = (read.max_bytes - bytes).try_into().unwrap_or(u32::MAX);
-                    history.unexplained_through = query.range.last;
+                    history.unexplained_through = query.last;
                 }
                 match history.explanation {
                     Explanation::StoreStopped => ReadCause::StoreStopped,

@@ -12,7 +12,8 @@
 //!             │
 //!             └──> Idle, or Failed until a pull has reported the error
 //! ```
-//! A queue that gets a slot at once can also go straight from `Idle` to `Starved` or `AtOwnLimit`.
+//! A queue that gets a slot at once can also go straight from `Idle` to `Starved` or `AtOwnLimit`. One whose
+//! store has left out its next message is `Paused` instead of `Idle` between its reads.
 //!
 //! # Why a waiting queue gets its page
 //! - Only a read in progress holds a slot, and `next_ready` gives a free one to the first queue in line, whether or not
@@ -89,6 +90,8 @@ pub enum Read {
         bytes: i64,
     },
     AtOwnLimit,
+    /// Between two reads of a gap.
+    Paused,
 }
 
 impl Read {
@@ -289,6 +292,9 @@ impl<S: Store> Group<S> {
                 self.reserve_page(slot);
             }
             let (scheduler, Some(queue)) = (&mut self.scheduler, self.queues.at(slot)) else { break };
+            if matches!(queue.read, Read::Idle | Read::Paused) {
+                scheduler.pause_or_resume(queue);
+            }
             match queue.read {
                 _ if !queue.messages.must_read() => break,
                 Read::Idle | Read::InLine if scheduler.may_take_slot(queue) => self.start_read(slot),
@@ -315,7 +321,7 @@ impl<S: Store> Group<S> {
         }
         let (scheduler, Some(queue)) = (&mut self.scheduler, self.queues.at(slot)) else { return };
         if matches!(queue.read, Read::Idle | Read::InLine) {
-            match queue.messages.next_query(queue.history.page_messages) {
+            match queue.next_query() {
                 Some(query) => scheduler.fetch(queue, query),
                 None => scheduler.cancel_read(queue),
             }
@@ -418,7 +424,7 @@ impl Scheduler {
     }
 
     /// The next tick reports the queue again, because a retry without a pause would be a busy loop.
-    fn note_failed_pull<S: Store>(&mut self, queue: &mut Queue<S>) {
+    pub fn note_failed_pull<S: Store>(&mut self, queue: &mut Queue<S>) {
         (queue.consumers.report, queue.consumers.was_empty) = (Report::AfterTick, true);
         self.set_wait(queue, None);
         self.reminders.push(0, queue.slot());

@@ -52,7 +52,7 @@ impl<S: Store> Group<S> {
     pub(super) fn reserve_page(&mut self, slot: Slot) {
         let room = self.evict();
         let (scheduler, Some(queue)) = (&mut self.scheduler, self.queues.at(slot)) else { return };
-        let Some(query) = queue.messages.next_query(queue.history.page_messages) else {
+        let Some(query) = queue.next_query() else {
             return scheduler.cancel_read(queue);
         };
         queue.measure_weight(scheduler.now, scheduler.least_weight());
@@ -103,7 +103,7 @@ impl Scheduler {
     }
 
     pub(super) fn usual_bytes<S: Store>(&self, queue: &Queue<S>, query: &Query) -> u64 {
-        let first_bytes = Some(query.range.first_bytes.into()).filter(|bytes| *bytes > 0);
+        let first_bytes = Some(query.first_bytes.into()).filter(|bytes| *bytes > 0);
         queue
             .weight
             .usual_bytes()
@@ -115,7 +115,7 @@ impl Scheduler {
     fn wanted_bytes<S: Store>(&self, queue: &Queue<S>, query: &Query, room: &Room) -> (u64, ReadCause) {
         let (usual, max_reads) = (self.usual_bytes(queue, query), Reads::default_max_reads(room));
         let slot_bytes = room.read_budget / max_reads;
-        let expected = query.range.count.min(queue.max_messages() as u64) * (usual + usual / 4);
+        let expected = query.rows.min(queue.max_messages() as u64) * (usual + usual / 4);
         let mut whole =
             (expected + SLACK_MESSAGES * usual.max(DEFAULT_MESSAGE_BYTES)).min(queue.options.page_bytes);
         let mut most = u64::MAX;
@@ -161,7 +161,7 @@ impl Scheduler {
 
     /// Reserves a page, and sets the state of the queue's read. Returns false if the queue has to wait.
     fn try_to_reserve<S: Store>(&mut self, queue: &mut Queue<S>, query: &Query, room: &Room) -> bool {
-        let (first_bytes, usual) = (u64::from(query.range.first_bytes), self.usual_bytes(queue, query));
+        let (first_bytes, usual) = (u64::from(query.first_bytes), self.usual_bytes(queue, query));
         if queue.has_hard_limit && first_bytes as i64 > room.limit {
             self.set_read(queue, Read::Failed(usage::full(room.limit)));
             return true;

@@ -38,7 +38,10 @@ inline std::size_t delivered_before_a_periodic_commit(Advice advice) {
     std::size_t delivered = 0;
     try {
         delivered += group.pull(queue, 20, acknowledge);
-        while (group.next_ready()) delivered += group.pull(queue, 20, acknowledge);
+        for (int tick = 0; tick < 600; ++tick) {
+            while (group.next_ready()) delivered += group.pull(queue, 20, acknowledge);
+            group.tick();
+        }
     } catch (const queuecore::Error& error) {
         CHECK_EQUAL(error.status(), QC_ERR_STORE);
     }
@@ -47,7 +50,7 @@ inline std::size_t delivered_before_a_periodic_commit(Advice advice) {
 }
 
 inline void periodic_commits_skip_no_message() {
-    if (is_new_engine() == 0) CHECK_AT_MOST(delivered_before_a_periodic_commit(Advice::ignored), messages_that_fit);
+    CHECK_AT_MOST(delivered_before_a_periodic_commit(Advice::ignored), messages_that_fit);
     CHECK_EQUAL(delivered_before_a_periodic_commit(Advice::followed), 1000);
 }
 

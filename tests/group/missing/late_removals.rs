@@ -75,6 +75,20 @@ fn rule_a_queue_that_cannot_catch_up_reports_that_from_time_to_time() {
 }
 
 #[test]
+#[cfg(feature = "engine")]
+fn a_queue_catches_up_however_late_its_removals_are_reported() {
+    for delay in [1, 3, 10, 90] {
+        for (ttl_step, interval) in [(1, 1), (1, 10), (2, 1), (7, 3)] {
+            assert_eq!(
+                Workload { ttl_step, interval, delay, ..LATE }.run(),
+                (0, false),
+                "{ttl_step} {interval} {delay}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_queue_catches_up_if_removals_are_prompt_or_its_store_expires_rows() {
     assert_eq!(Workload { delay: 0, ..LATE }.run(), (0, false));
     assert_eq!(Workload { store_expires_rows: true, ..LATE }.run(), (0, false));
