@@ -12,7 +12,7 @@
 #   read-pool       the read pool after a restart with many backlogs, and after store outages
 #   blazingmq       the BlazingMQ drop-in against our reimplementation of the original
 # These need Java or a whole broker:
-#   per-call        the deduplicator's calls, skip_missing and admitAsync in each language, at two sizes
+#   per-call        the deduplicator's calls, skip_missing, remove_through and admitAsync in each language, at two sizes
 #   broker          the C++ reference broker, end to end (45 minutes; options: ROUNDS, WORKLOAD)
 #   stomp           the STOMP broker against ActiveMQ (8 minutes; options: ROUNDS, WORKLOAD)
 #   java            the Java tracker, and complete ActiveMQ brokers (options: ROWS, THREADS, JDK)

@@ -1,5 +1,5 @@
-// per-call c|cpp SCALE: times each call of the deduplicator, and skip_missing, through the C API or the C++ classes. It
-// prints a row and its nanoseconds on each line, for run.py, which also describes the workload.
+// per-call c|cpp SCALE: times each call of the deduplicator, skip_missing and remove_through, through the C API or the C++
+// classes. It prints a row and its nanoseconds on each line, for run.py, which also describes the workload.
 #include "../../tests/harness/check.h"
 
 #include <queuecore.hpp>
@@ -75,6 +75,9 @@ class CDeduplicator {
         return stats;
     }
     static void skip_missing(queuecore::Group& group, qc_queue_id queue) { ok(qc_group_skip_missing(group.c_ptr(), queue)); }
+    static void remove_through(queuecore::Group& group, qc_queue_id queue, std::uint64_t last) {
+        ok(qc_group_remove_through(group.c_ptr(), queue, last));
+    }
 
   private:
     static void ok(qc_status status) { CHECK(status == QC_OK); }
@@ -87,6 +90,7 @@ struct CppDeduplicator : queuecore::Deduplicator<> {
     using Deduplicator::Deduplicator;
     static std::string receipt(const std::vector<qc_dedup_write>& writes) { return queuecore::receipt(writes.data(), writes.size()); }
     static void skip_missing(queuecore::Group& group, qc_queue_id queue) { group.skip_missing(queue); }
+    static void remove_through(queuecore::Group& group, qc_queue_id queue, std::uint64_t last) { group.remove_through(queue, last); }
 };
 
 class Timings {
@@ -208,6 +212,10 @@ class Workload {
         }
         timings_.add("skip_missing", queues.size(), [&] {
             for (const qc_queue_id queue : queues) Dedup::skip_missing(group, queue);
+        });
+        for (const qc_queue_id queue : queues) group.open_counted(queue, 6, ids_, ids_ - 5);
+        timings_.add("remove_through", queues.size(), [&] {
+            for (const qc_queue_id queue : queues) Dedup::remove_through(group, queue, ids_ / 2);
         });
     }
 

@@ -1,5 +1,5 @@
-//! `per_call SCALE`: times each call of the deduplicator, and `skip_missing`, through the Rust API. It prints a row and
-//! its nanoseconds on each line, for `run.py`, which also describes the workload.
+//! `per_call SCALE`: times each call of the deduplicator, `skip_missing` and `remove_through`, through the Rust API.
+//! It prints a row and its nanoseconds on each line, for `run.py`, which also describes the workload.
 
 use queuecore::dedup::{Deduplicator, Options, Position, Publish, receipt};
 use queuecore::history::{Key, Record};
@@ -174,7 +174,10 @@ fn resume_stopped_queues(count: usize, timings: &mut Timings) -> Result<()> {
     while group.missing_messages() < 5 * count as u64 {
         queues.iter().for_each(|queue| drop(group.pull(*queue, 1)));
     }
-    timings.each("skip_missing", count, |index| group.skip_missing(queues[index]))
+    timings.each("skip_missing", count, |index| group.skip_missing(queues[index]))?;
+    let last = 1000 * count as u64;
+    queues.iter().try_for_each(|queue| group.open_counted(*queue, 6, last, last - 5))?;
+    timings.each("remove_through", count, |index| group.remove_through(queues[index], last / 2))
 }
 
 fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {

@@ -2,9 +2,10 @@
 """run.py CPP_PROGRAM RUST_PROGRAM JAR: times single calls in each language that has them, at two sizes.
 
 At the usual size, a deduplicator has a million IDs with 100-byte bodies, and 1,000 connections have 4,000 publishes
-open at once. `skip_missing` resumes 1,000 stopped queues, and `admitAsync` has 1,000 requests at 100 trackers. The
-larger size has ten times as many of each. The languages take turns, and ROUNDS sets how many times. C and C++ call
-`skip_missing` on a raw group, and Rust on an owning group, which only forwards that call.
+open at once. `skip_missing` resumes 1,000 stopped queues, `remove_through` then halves a backlog of a million messages
+in each, and `admitAsync` has 1,000 requests at 100 trackers. The larger size has ten times as many of each. The
+languages take turns, and ROUNDS sets how many times. C and C++ call a raw group, and Rust an owning group, which only
+forwards those calls.
 """
 
 import os

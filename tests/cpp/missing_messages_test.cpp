@@ -136,6 +136,22 @@ void rule_the_bodies_of_a_held_page_are_destroyed_with_its_group() {
     CHECK_EQUAL(Body::alive.load(), 0);
 }
 
+void a_delivery_function_can_remove_its_own_message_with_the_older_ones() {
+    Group group{queuecore::Usage(1'000'000)};
+    const qc_queue_id queue = group.add_queue(std::make_shared<Journal>());
+    for (std::uint64_t sequence = 1; sequence <= 5; ++sequence) group.push(queue, sequence, message_bytes, Body(sequence));
+    CHECK_EQUAL(group.pull(queue, 5,
+                           [&](const Delivery& message) {
+                               group.remove_through(queue, 3);
+                               group.requeue(queue, message.sequence);
+                               CHECK_EQUAL(Body::alive.load(), 3); // this function's body is still valid
+                           }),
+                1);
+    CHECK_EQUAL(Body::alive.load(), 2);
+    Journal journal;
+    CHECK(consume(group, queue, journal).delivered == Sequences({4, 5}));
+}
+
 void the_depth_check_covers_a_range_without_a_count() {
     Group group{queuecore::Usage(1'000'000)};
     const auto journal = std::make_shared<Journal>();
@@ -170,6 +186,7 @@ int main() {
     removing_a_message_in_flight_does_not_hide_a_loss();
     a_message_that_is_moved_while_its_consumer_leaves_does_not_stop_the_queue();
     RULE(rule_the_bodies_of_a_held_page_are_destroyed_with_its_group());
+    a_delivery_function_can_remove_its_own_message_with_the_older_ones();
     the_depth_check_covers_a_range_without_a_count();
     a_scrape_is_answered_while_another_thread_holds_the_lock();
 }

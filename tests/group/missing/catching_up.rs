@@ -95,6 +95,15 @@ fn a_late_redelivery_keeps_its_count() {
 }
 
 #[test]
+fn a_report_may_take_almost_200_ticks_without_an_error() {
+    let mut broker = Broker::new(1..=30, &[5]);
+    assert_eq!(broker.run(199), None);
+    broker.remove(&[5]);
+    assert_eq!(broker.serve(1), None);
+    broker.assert_has_delivered((1..=4).chain(6..=30));
+}
+
+#[test]
 fn a_queue_without_recent_removals_keeps_its_order() {
     let preparations: [fn(&mut Broker); 3] = [
         |broker| {
