@@ -4,6 +4,7 @@ use super::accounting::window_shrinking;
 use super::call::Notify;
 use super::messages::aborted_or_purged::Span;
 use super::messages::entries::Body;
+use super::missing_messages::ledger::Unread;
 use super::not_found;
 use super::store::END;
 use super::{Cursor, Message, Store};
@@ -47,7 +48,8 @@ impl<S: Store> Cursor<S> {
                 return;
             }
             cursor.removed_through = last;
-            cursor.ledger.note_removed_through(after + 1, last, &cursor.backlog);
+            let unread = Unread { backlog: &cursor.backlog, withdrawn: &cursor.withdrawn };
+            cursor.ledger.note_removed_through(after + 1, last, unread);
             cursor.drop_removed_entries();
             cursor.withdraw(Span { after: 0, last });
             // A read in progress relies on the start of the backlog, so the span filters its page instead.

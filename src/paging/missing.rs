@@ -8,7 +8,7 @@
 //! 3. **Pass.** A broker deletes an expired row before it reports that, and waiting for each report can keep a queue
 //!    from ever catching up. So for 1,000 ticks after a removal, the queue passes the gaps of a page that has any rows.
 //!    It returns to those that no removal explains within 200 ticks, and then waits. If their rows turn up, one pull
-//!    fails, to tell the broker that they are late.
+//!    per page fails, to tell the broker that they are late. Unless the run was exact, it can return only to the last gap.
 //!
 //! `messages/gaps.rs` applies these rules to a page. This file has their timing, their statistics and their memory.
 
@@ -25,15 +25,19 @@ const PAUSES: [u64; 3] = [0, 2, 8];
 const LONG_PAUSE_TICKS: u64 = 100;
 const STOP_TICKS: u64 = 200;
 const PASSING_TICKS: u64 = 1000;
-/// Until the first tick, pauses follow the clock, so that a program without ticks gets an error too.
+/// Until the first tick, pauses follow the clock, so that a program without ticks gets an error if it keeps pulling.
 const TICK_BY_CLOCK: Duration = Duration::from_millis(10);
 
 /// What all queues of a group may use for each of the two kinds of `Remembered`.
 const BUDGET_BYTES: u64 = 1 << 20;
 /// The most ranges in one set, which bounds the time of an insertion.
 const MAX_RANGES: usize = 4096;
-/// A queue may have this many ranges or gaps even if the others have used up the budget.
-const MIN_RANGES: usize = 4;
+/// A queue may have this many even if the others have used up the budget.
+const MIN_LASTING_RANGES: usize = 64;
+const MIN_BRIEF_ITEMS: usize = 4;
+/// A set may take up to this fraction of the remaining budget, so that the first queues do not use it all.
+const SHARE_DIVISOR: u64 = 4;
+const RANGE_BYTES: u64 = 16;
 /// An entry, with its share of tombstones.
 const GAP_BYTES: u64 = 48;
 
@@ -54,17 +58,24 @@ pub struct Gaps {
     ticks_by_clock: u64,
 }
 
-fn most_ranges(used_bytes: u64) -> usize {
-    if used_bytes < BUDGET_BYTES { MAX_RANGES } else { MIN_RANGES }
+fn most_ranges(used_bytes: u64, least: usize) -> usize {
+    ((BUDGET_BYTES.saturating_sub(used_bytes) / SHARE_DIVISOR / RANGE_BYTES) as usize)
+        .clamp(least, MAX_RANGES)
 }
 
 impl Gaps {
     pub fn most_lasting_ranges(&self) -> usize {
-        most_ranges(self.remembered.lasting)
+        most_ranges(self.remembered.lasting, MIN_LASTING_RANGES)
     }
 
     pub fn most_brief_ranges(&self) -> usize {
-        most_ranges(self.remembered.brief)
+        most_ranges(self.remembered.brief, MIN_BRIEF_ITEMS)
+    }
+
+    /// Returns how many more gaps a queue may pass.
+    pub fn most_gaps(&self, queue_gaps: u64) -> usize {
+        let spare = BUDGET_BYTES.saturating_sub(self.remembered.brief) / GAP_BYTES;
+        spare.max((MIN_BRIEF_ITEMS as u64).saturating_sub(queue_gaps)) as usize
     }
 }
 
@@ -93,9 +104,7 @@ impl Scheduler {
 
     /// Before the first tick, nothing shows that a review will ever return to a gap.
     pub fn may_pass<S: Store>(&self, queue: &Queue<S>) -> bool {
-        let has_room =
-            self.gaps.remembered.brief < BUDGET_BYTES || queue.messages.counts.gaps < MIN_RANGES as u64;
-        (1..queue.passes_until).contains(&self.now) && has_room
+        (1..queue.passes_until).contains(&self.now)
     }
 
     /// Call it after the removal of a message whose row a read could have missed.
@@ -204,10 +213,11 @@ impl Scheduler {
             self.plan_review(queue);
         }
         let during_read = queue.read.running().map_or(0, |read| read.query.allocated_bytes() as u64);
-        let narrow = |bytes: u64| bytes.min(BUDGET_BYTES) as u32;
+        // Beyond the largest set of removals, the ranges are of aborted messages, which no budget can limit.
+        let most_lasting = 2 * MAX_RANGES * RANGE_BYTES as usize;
         let new = Remembered {
-            lasting: narrow(queue.messages.remembered_bytes() as u64),
-            brief: narrow(queue.messages.counts.gaps * GAP_BYTES + during_read),
+            lasting: queue.messages.remembered_bytes().min(most_lasting) as u32,
+            brief: (queue.messages.counts.gaps * GAP_BYTES + during_read).min(BUDGET_BYTES) as u32,
         };
         let (old, sums) = (std::mem::replace(&mut queue.remembered, new), &mut self.gaps.remembered);
         sums.lasting = sums.lasting + u64::from(new.lasting) - u64::from(old.lasting);

@@ -61,7 +61,8 @@ def engine_workload(line: str) -> dict[str, Test]:
     """A line of engine.txt ends with the workload that must break a promise, or with a module of tests/group."""
     name = line.split("##")[3].strip()
     if "::" in name:
-        return {f"{name} with the engine": unoptimized(f"--features engine --test group {name} -- --skip rule_")}
+        build, run = unoptimized(f"--features engine --test group {name}")
+        return {f"{name} with the engine": Test(build, f"{run} -- --skip rule_")}
     return {f"{name} with the engine": loads(f"--test-case={name}", "FEATURES=engine PROMISES_ONLY=1", "engine")}
 
 

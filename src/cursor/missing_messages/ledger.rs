@@ -199,12 +199,19 @@ impl Ledger {
         }
     }
 
-    /// Stops expecting the messages from `first` to `last`. Each of those numbers may have been one.
-    pub fn note_removed_through(&mut self, first: u64, last: u64, backlog: &Backlog) {
-        let first = first.max(self.first_gap.min(backlog.first_sequence()));
-        let numbers = |first: u64, last: u64| (last + 1).saturating_sub(first).try_into().unwrap_or(u32::MAX);
-        self.in_batch = self.in_batch.saturating_sub(numbers(first, last.min(self.batch_last)));
-        self.after_batch = self.after_batch.saturating_sub(numbers(first.max(self.batch_last + 1), last));
+    /// Stops expecting the messages from `first` to `last`. Call it before they leave the backlog.
+    pub fn note_removed_through(&mut self, first: u64, last: u64, unread: Unread<'_>) {
+        let narrow = |messages: u64| messages.try_into().unwrap_or(u32::MAX);
+        let numbers = |first: u64, last: u64| narrow((last + 1).saturating_sub(first));
+        let unread_messages =
+            |first: u64, last: u64| if first > last { 0 } else { narrow(unread.max_messages(first, last)) };
+        let last_in_batch = last.min(self.batch_last);
+        let in_gaps =
+            numbers(first.max(self.first_gap), last_in_batch.min(unread.backlog.first_sequence() - 1));
+        self.in_batch =
+            self.in_batch.saturating_sub(in_gaps).saturating_sub(unread_messages(first, last_in_batch));
+        self.after_batch =
+            self.after_batch.saturating_sub(unread_messages(first.max(self.batch_last + 1), last));
         let explained = numbers(first.max(self.first_lacking), last.min(self.last_lacking));
         self.set_lacking(if last >= self.last_lacking { 0 } else { self.lacking.saturating_sub(explained) });
     }

@@ -57,13 +57,7 @@ impl<S: Store> Messages<S> {
     }
 
     /// Returns the messages that a run provably lacks, if `rows` are all that the store has of it up to `through`.
-    pub(super) fn lack_of_run(
-        &self,
-        query: &Query,
-        run: &Run,
-        rows: &[Message],
-        through: u64,
-    ) -> Option<Lack> {
+    fn lack_of_run(&self, query: &Query, run: &Run, rows: &[Message], through: u64) -> Option<Lack> {
         if !self.checks_pages {
             return None;
         }
@@ -86,6 +80,23 @@ impl<S: Store> Messages<S> {
             let last = gaps().last().map_or(at, |(_, last)| last);
             Lack { at, first: doubt.unwrap_or(at).min(at), last, messages }
         })
+    }
+
+    /// Likewise for all runs of a page from a position on.
+    pub(super) fn lack_of_runs(&self, from: usize, query: &Query, page: &Page<'_>) -> Option<Lack> {
+        let entries = from..self.entries.first_above(page.through).min(self.entries.oldest_write);
+        let runs =
+            entries.map(|at| &self.entries[at]).filter(|it| it.state != State::Passed).filter_map(Entry::run);
+        let lacks = runs.filter_map(|run| {
+            let rows = page.rows_through(run.last.min(page.through));
+            self.lack_of_run(
+                query,
+                &run,
+                &rows[rows.partition_point(|row| row.sequence < run.first)..],
+                page.through,
+            )
+        });
+        lacks.reduce(|all, lack| Lack { last: lack.last, messages: all.messages + lack.messages, ..all })
     }
 
     /// Likewise for the requeued messages in a range. Also returns whether the queue has passed any of them before.
@@ -122,14 +133,27 @@ impl<S: Store> Messages<S> {
         }
     }
 
-    /// The queue cannot return to the gaps of a run that is not exact, as it would have to remember all of them. So it
-    /// reads such a page twice before it passes them. At the end of the run, the last gap stands in for the others.
-    pub(super) fn can_pass(&self, entry: &Entry, run: &Run, rows: &[Message], through: u64) -> bool {
-        let can_keep_count = || {
-            self.gaps(rows, run.first, through.min(run.last)).next().is_some()
-                && self.ledger.as_ref().is_none_or(|ledger| ledger.has_room_for_doubt())
-        };
-        entry.state == State::Stored && (run.is_exact || self.has_cut_page && can_keep_count())
+    /// Decides about the run at a position. It shortens a page that has more gaps than the queue may pass.
+    pub(super) fn judge_run(
+        &mut self,
+        at: usize,
+        run: &Run,
+        query: &Query,
+        page: &mut Page<'_>,
+    ) -> Result<Verdict> {
+        let mut end = run.last.min(page.through);
+        let mut can_pass = self.entries[at].state == State::Stored && page.may_pass && page.most_gaps > 0;
+        if can_pass && run.is_exact {
+            if let Some((first, _)) = self.gaps(page.rows_through(end), run.first, end).nth(page.most_gaps) {
+                (page.through, end) = (first - 1, first - 1);
+            }
+        } else if can_pass {
+            // The queue cannot return to all gaps of such a run, as it would have to remember them. At the end of the
+            // run, the last gap stands in for the others.
+            can_pass = self.gaps(page.rows_through(end), run.first, end).next().is_some()
+                && self.ledger.as_ref().is_none_or(|ledger| ledger.has_room_for_doubt());
+        }
+        self.judge(self.lack_of_run(query, run, page.rows_through(end), page.through), page, can_pass)
     }
 
     /// Call it in each review. Returns to the passed messages that no removal has explained in time.

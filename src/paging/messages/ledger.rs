@@ -16,12 +16,13 @@ use super::entry::{EXCUSED, Run, State};
 use super::ranges::Ranges;
 use crate::cursor::{Message, Store};
 use crate::error::{Error, Result};
-use crate::memory::Heap;
+use crate::memory::{Heap, reserve};
 use allocator_api2::boxed::Box;
+use allocator_api2::vec::Vec;
 use std::ops::RangeInclusive;
 
 /// One doubtful range belongs to the run that is being read, and the others to the passed ends of earlier runs.
-const MAX_DOUBTS: usize = 4;
+const MAX_DOUBTS: usize = 32;
 /// A little more than a default page.
 const KEPT_FOUND: usize = 256;
 
@@ -67,7 +68,7 @@ pub struct Ledger {
     /// The range of the last read, if its page was empty.
     pub(super) empty_range: Option<RangeInclusive<u64>>,
     /// Each belongs to the run that ends at its last number.
-    doubts: [Option<(u64, u64)>; MAX_DOUBTS],
+    doubts: Vec<(u64, u64), Heap>,
     /// The latest rows that pages have had in doubtful ranges. Expiry often races with an acknowledgement, and the
     /// removal of such a message would otherwise hide one that a page has skipped.
     found: Ranges,
@@ -75,7 +76,7 @@ pub struct Ledger {
 
 impl Ledger {
     fn new(heap: &Heap) -> Ledger {
-        let (doubts, found) = ([None; MAX_DOUBTS], Ranges::new(heap));
+        let (doubts, found) = (Vec::new_in(heap.clone()), Ranges::new(heap));
         Ledger { wait: None, counted_missing: 0, empty_range: None, doubts, found }
     }
 
@@ -90,12 +91,12 @@ impl Ledger {
     }
 
     pub(super) fn allocated_bytes(&self) -> usize {
-        self.found.allocated_bytes()
+        self.found.allocated_bytes() + self.doubts.capacity() * size_of::<(u64, u64)>()
     }
 
     /// Returns where the doubtful range of a run begins.
     pub(super) fn doubt_of(&self, run: &Run) -> Option<u64> {
-        self.doubts.iter().flatten().find(|(_, last)| *last == run.last).map(|(first, _)| *first)
+        self.doubts.iter().find(|(_, last)| *last == run.last).map(|(first, _)| *first)
     }
 
     pub(super) fn join_doubts(&mut self, earlier: &Run, later: &Run) {
@@ -105,18 +106,20 @@ impl Ledger {
         }
     }
 
-    /// Whether an end of a run may be passed, and still leave room for the doubtful range of the next one.
+    /// Whether the end of another run may be passed.
     pub(super) fn has_room_for_doubt(&self) -> bool {
-        self.doubts.iter().flatten().count() + 2 <= MAX_DOUBTS
+        self.doubts.len() < MAX_DOUBTS
     }
 
-    /// Replaces the doubtful range of a run, and returns false if there is no room for the new one.
-    pub(super) fn set_doubt(&mut self, run: &Run, new: Option<(u64, u64)>) -> bool {
-        for doubt in &mut self.doubts {
-            doubt.take_if(|(_, last)| *last == run.last);
-        }
-        self.doubts.iter_mut().find(|doubt| doubt.is_none()).map(|free| *free = new).is_some()
-            || new.is_none()
+    /// Lets the next `set_doubt` succeed without an allocation.
+    pub(super) fn reserve_doubt(&mut self) -> Result<()> {
+        reserve(&mut self.doubts, 1)
+    }
+
+    /// Replaces the doubtful range of a run.
+    pub(super) fn set_doubt(&mut self, run: &Run, new: Option<(u64, u64)>) {
+        self.doubts.retain(|(_, last)| *last != run.last);
+        self.doubts.extend(new);
     }
 
     /// Returns whether the broker has given up these messages, and then uses up that part of its permission.
@@ -149,10 +152,10 @@ impl<S: Store> Messages<S> {
         if self.counts.to_read == 0 {
             (ledger.wait, ledger.empty_range) = (None, None);
         }
-        for doubt in &mut ledger.doubts {
-            doubt.take_if(|(_, last)| self.entries.find(*last).is_none_or(|at| self.entries[at].known == 0));
-        }
-        let has_doubts = ledger.doubts.iter().any(Option::is_some);
+        ledger
+            .doubts
+            .retain(|(_, last)| self.entries.find(*last).is_some_and(|at| self.entries[at].known > 0));
+        let has_doubts = !ledger.doubts.is_empty();
         if ledger.wait.is_none() && ledger.empty_range.is_none() && !has_doubts && ledger.counted_missing == 0
         {
             self.ledger = None;
@@ -176,8 +179,7 @@ impl<S: Store> Messages<S> {
 
     /// Returns the position of the run that may still count a message which the queue has moved past.
     pub(super) fn find_doubt(&self, sequence: u64) -> Option<usize> {
-        let mut doubts =
-            self.ledger.as_ref().filter(|it| !it.found.contains(sequence))?.doubts.iter().flatten();
+        let mut doubts = self.ledger.as_ref().filter(|it| !it.found.contains(sequence))?.doubts.iter();
         let (_, last) = doubts.find(|(first, last)| (*first..=*last).contains(&sequence))?;
         self.entries.find(*last).filter(|at| self.entries[*at].run().is_some())
     }
@@ -200,7 +202,7 @@ impl<S: Store> Messages<S> {
             lack.messages = lack.messages.saturating_sub(sequence - lack.first + 1).max(1);
             lack.first = sequence + 1;
         }
-        for (first, last) in ledger.doubts.iter_mut().flatten().filter(|(first, _)| *first <= sequence) {
+        for (first, last) in ledger.doubts.iter_mut().filter(|(first, _)| *first <= sequence) {
             let from = std::mem::replace(first, sequence + 1);
             if let Some(entry) = self.entries.find(*last).map(|at| &mut self.entries[at])
                 && let Some(mut run) = entry.run()

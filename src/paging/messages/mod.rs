@@ -12,7 +12,7 @@
 // |---|---|
 // | this file | Pushes, commits, and queries |
 // | `deliveries.rs` | Messages in flight, and requeued ones |
-// | `queries.rs`, `pages.rs` | Choosing the range of a read, and taking over its page |
+// | `queries.rs`, `pages.rs`, `runs.rs` | Choosing the range of a read, and taking over its page |
 // | `gaps.rs`, `ledger.rs` | Finding the messages that a page leaves out, and keeping track of them |
 // | `evictions.rs`, `removals.rs` | Evictions; removals and purges |
 // | `entry.rs`, `entries.rs` | The states of a message, and the list of entries |
@@ -28,6 +28,7 @@ mod pages;
 mod queries;
 mod ranges;
 mod removals;
+mod runs;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
@@ -55,8 +56,6 @@ pub struct Messages<S: Store> {
     pub checks_pages: bool,
     /// It exists only while pages leave something out.
     pub ledger: Option<Box<Ledger, Heap>>,
-    /// Whether the queue has dropped the last page's rows behind a gap.
-    has_cut_page: bool,
     entries: Entries,
     last_sequence: u64,
     /// Only messages in flight and unfinished writes are left up to this sequence number.
@@ -82,7 +81,6 @@ impl<S: Store> Messages<S> {
             evictions: 0,
             checks_pages,
             ledger: None,
-            has_cut_page: false,
             entries: Entries::new(heap),
             last_sequence: 0,
             removed_through: 0,

@@ -59,7 +59,7 @@ impl<S: Store> Messages<S> {
             State::RequeuedWithoutBody => {
                 return Some(self.query(self.requeued_range(at, page_messages)?, true));
             }
-            State::Overdue => self.entries[at].run()?,
+            State::Overdue => self.overdue_range(at, page_messages)?,
             _ => {
                 let mut waiting = (self.entries.next..self.entries.oldest_write).take(page_messages);
                 self.backlog_range(
@@ -77,6 +77,14 @@ impl<S: Store> Messages<S> {
         let last = (at..end).rfind(|at| self.entries[*at].state == State::RequeuedWithoutBody)?;
         let (last, count) = (self.entries[last].first(), (last - at + 1) as u64);
         Some(Run { last, count, ..Run::of(&self.entries[at].message) })
+    }
+
+    /// The store may still have the rows of the delivered messages between the overdue ones.
+    fn overdue_range(&self, at: usize, page_messages: usize) -> Option<Run> {
+        let end = self.entries.first_above(self.last_requeued).min(at + page_messages);
+        let last = self.entries[(at..end).rfind(|at| self.entries[*at].state == State::Overdue)?].last();
+        let run = self.entries[at].run()?;
+        Some(Run { last, count: last - run.first + 1, ..run })
     }
 
     /// The range includes the later runs within a page, because one read with some needless rows is cheaper than

@@ -125,6 +125,7 @@ impl Model {
                 through,
                 is_empty: rows.is_empty(),
                 may_pass,
+                most_gaps: self.most_ranges,
                 most_ranges: self.most_ranges,
             };
             if let Some(lack) = self.queue.load(&query, &mut page).unwrap().filter(|_| !self.is_faulty) {

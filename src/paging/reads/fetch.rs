@@ -118,7 +118,8 @@ impl Scheduler {
         let cached_before = queue.messages.counts.cached;
         self.memory.spend(&mut queue.account, bytes_of(rows));
         let (may_pass, most_ranges) = (self.may_pass(queue), self.gaps.most_lasting_ranges());
-        let mut used = Page { rows, through, is_empty: page.is_empty(), may_pass, most_ranges };
+        let most_gaps = self.gaps.most_gaps(queue.messages.counts.gaps);
+        let mut used = Page { rows, through, is_empty: page.is_empty(), may_pass, most_gaps, most_ranges };
         let result = self.change(queue, |messages| messages.load(&read.query, &mut used));
         if let Some(next) = rest.first() {
             queue.messages.expect(&read.query, next);

@@ -48,6 +48,39 @@ fn a_passed_row_that_stays_away_stops_the_queue() {
 }
 
 #[test]
+fn the_gaps_of_one_page_take_one_error_or_one_skip() {
+    let lost = [3, 5, 7, 9];
+    let mut broker = expiring(1..=10, &lost);
+    assert_eq!(broker.consume(), None);
+    broker.store().sequences.extend(lost);
+    assert_eq!(broker.drain(), Some(Error::OutOfOrder { first: 3, last: 9, messages: 4 }));
+    assert_eq!(broker.drain(), None);
+
+    let mut broker = expiring(1..=10, &lost);
+    assert_eq!(broker.consume(), None);
+    broker.store().sequences.insert(8); // its delete is pending
+    for error in [missing(3, 7, 3), missing(9, 9, 1)] {
+        assert_eq!(broker.drain(), error);
+        broker.skip();
+    }
+    assert_eq!(broker.drain(), None);
+}
+
+#[test]
+fn queues_that_remember_many_removals_leave_some_room_for_the_others() {
+    let mut broker = Broker::new(1..=200, &[150]);
+    for _ in 0..100 {
+        let abandoned = broker.group.add_queue(Rows::default(), QueueOptions::default()).unwrap();
+        broker.group.open_counted(abandoned, 1, 10_000, 10_000).unwrap();
+        (2..10_000)
+            .step_by(2)
+            .for_each(|sequence| _ = broker.group.remove_message(abandoned, sequence).unwrap());
+    }
+    broker.remove(&Vec::from_iter((2..=120).step_by(2)));
+    assert_eq!(broker.drain(), missing(150, 150, 1));
+}
+
+#[test]
 fn reports_in_any_order_explain_a_passed_gap() {
     for step in [1, 7] {
         let numbers = |numbers: &[u64]| Vec::from_iter(numbers.iter().map(|number| number * step));
@@ -70,6 +103,18 @@ fn a_loss_among_sparse_numbers_stops_the_queue_although_it_has_passed_the_end() 
     broker.remove(&[60]); // its expiry has raced with its acknowledgement
     assert!(matches!(broker.drain(), Some(Error::Missing { first: ..=50, last: 50.., messages: 1 })));
     broker.skip();
+    assert_eq!(broker.drain(), None);
+}
+
+#[test]
+fn short_sparse_backlogs_do_not_wait_for_their_reports() {
+    let mut broker = expiring([5], &[]);
+    for first in (10..=600).step_by(30) {
+        broker.publish([first, first + 10, first + 20], &[first + 10]);
+        assert_eq!(broker.consume(), None);
+        assert_eq!(broker.acknowledged.last(), Some(&(first + 20)));
+    }
+    broker.remove(&Vec::from_iter((20..=600).step_by(30)));
     assert_eq!(broker.drain(), None);
 }
 

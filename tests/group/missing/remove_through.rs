@@ -81,6 +81,14 @@ fn an_uncommitted_message_goes_but_its_write_must_still_end() {
 }
 
 #[test]
+fn covering_a_removed_message_hides_no_loss() {
+    let mut broker = Broker::new(1..=100, &[50]);
+    broker.remove(&[2]);
+    broker.remove_through(3);
+    assert_eq!(broker.drain(), missing(50, 50, 1));
+}
+
+#[test]
 fn it_ends_a_stop_only_at_the_messages_that_it_covers() {
     let mut broker = Broker::new(1..=100, &[3, 8]);
     assert_eq!(broker.drain(), missing(3, 8, 2));
