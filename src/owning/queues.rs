@@ -144,10 +144,10 @@ impl<S: Store> Group<S> {
 
     /// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
     ///
-    /// A queue stops at messages that its store has provably left out of a page. It reads the gap again, and
-    /// then fails a pull with [`Error::Missing`] about once per 100 ticks, until the rows reappear or you report them
-    /// with [`remove_message`](Group::remove_message). Call this instead once you know that the rows are permanently
-    /// lost, typically on an operator's command. A store that expires rows by itself needs the option
+    /// A queue stops at messages that its store has provably left out of a page. It reads the gap again, and then fails
+    /// a pull with [`Error::Missing`] about once per 100 ticks, until the rows reappear or you report them with
+    /// [`remove_message`](Group::remove_message). Call this instead once you know that the rows are permanently lost,
+    /// typically on an operator's command. A store that expires rows by itself needs the option
     /// [`store_expires_rows`](QueueOptions::with_store_expires_rows).
     ///
     /// The call covers only as many messages as [`queue_missing_messages`](Group::queue_missing_messages) reports now,

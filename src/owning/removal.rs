@@ -12,9 +12,9 @@ use crate::group::QueueId;
 impl<S: Store> Group<S> {
     /// Removes one message from a queue without acknowledging it, for example because it has expired.
     ///
-    /// The row of a committed message must be deleted first. The queue may forget such a removal, so a later
-    /// read could deliver the message, even if it is cached now. If a read in progress has already loaded the row, the
-    /// queue drops it from that page.
+    /// The row of a committed message must be deleted first. The queue may forget such a removal, so a later read could
+    /// deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue drops
+    /// it from that page.
     ///
     /// If the message is cached or in flight, its body is dropped on the calling thread and its memory is released. A
     /// later [`ack`](Group::ack) returns [`Settled::NotInFlight`]. The removal does not count as an acknowledgement, so
@@ -37,8 +37,8 @@ impl<S: Store> Group<S> {
     /// Removes all messages up to and including `sequence`, to expire them by age, to drop the oldest ones or to drop a
     /// log segment.
     ///
-    /// Call it before you delete their rows. No later read asks for those, so the queue neither waits for the delete nor
-    /// scans what it leaves behind. The call drops the cached bodies on the calling thread, but takes the same time
+    /// Call it before you delete their rows. No later read asks for those, so the queue neither waits for the delete
+    /// nor scans what it leaves behind. The call drops the cached bodies on the calling thread, but takes the same time
     /// however many messages are only in the store. `sequence` need not be a message. If it is above the newest one, it
     /// stands for that one, so the call never hides a message that you push or open later.
     ///

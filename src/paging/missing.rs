@@ -6,9 +6,10 @@
 //! 2. **Wait.** The queue uses the rows before the gap, drops the others, and reads the gap again: at once, after 2 and
 //!    8 more ticks, and then after each review. From 200 ticks on, it has *stopped*, and each such read fails a pull.
 //! 3. **Pass.** A broker deletes an expired row before it reports that, and waiting for each report can keep a queue
-//!    from ever catching up. So for 1,000 ticks after a removal, the queue passes the gaps of a page that has any rows.
-//!    It returns to those that no removal explains within 200 ticks, and then waits. If their rows turn up, one pull
-//!    per page fails, to tell the broker that they are late. Unless the run was exact, it can return only to the last gap.
+//!    from ever catching up. So for 1,000 ticks after a removal, the queue passes the gaps of a page that has any rows,
+//!    as far as it has room to remember them. It returns to those that no removal explains within 200 to 300 ticks, and
+//!    then waits. If their rows turn up, one pull per page fails, to tell the broker that they are late. Of a run that
+//!    is not exact, it remembers only the last gap.
 //!
 //! `messages/gaps.rs` applies these rules to a page. This file has their timing, their statistics and their memory.
 
@@ -35,7 +36,7 @@ const MAX_RANGES: usize = 4096;
 /// A queue may have this many even if the others have used up the budget.
 const MIN_LASTING_RANGES: usize = 64;
 const MIN_BRIEF_ITEMS: usize = 4;
-/// A set may take up to this fraction of the remaining budget, so that the first queues do not use it all.
+/// A queue may take up to this fraction of the remaining budget, so that the first ones do not use it all.
 const SHARE_DIVISOR: u64 = 4;
 const RANGE_BYTES: u64 = 16;
 /// An entry, with its share of tombstones.
@@ -74,8 +75,8 @@ impl Gaps {
 
     /// Returns how many more gaps a queue may pass.
     pub fn most_gaps(&self, queue_gaps: u64) -> usize {
-        let spare = BUDGET_BYTES.saturating_sub(self.remembered.brief) / GAP_BYTES;
-        spare.max((MIN_BRIEF_ITEMS as u64).saturating_sub(queue_gaps)) as usize
+        let share = BUDGET_BYTES.saturating_sub(self.remembered.brief) / SHARE_DIVISOR / GAP_BYTES;
+        share.max(MIN_BRIEF_ITEMS as u64).saturating_sub(queue_gaps) as usize
     }
 }
 
@@ -128,9 +129,7 @@ impl Scheduler {
         is_page_empty: bool,
     ) -> Option<Error> {
         let (now, ledger) = (self.time(), queue.messages.ledger.as_mut()?);
-        ledger.wait.take_if(|it| {
-            it.stage == Stage::GivenUp || lack.first > it.lack.last || lack.last < it.lack.first
-        });
+        ledger.wait.take_if(|it| it.stage == Stage::GivenUp || !lack.overlaps(&it.lack));
         // The queue has already read an empty page twice.
         let first =
             Wait { lack, stage: Stage::Retrying, reads: is_page_empty.into(), since: now, resume_at: now };

@@ -51,16 +51,16 @@ pub struct Stats {
     /// Such pages are short because the backlog was, so subtract them from `fetches` when you look for short pages. A
     /// queue's first successful read counts if it loads all messages given to `open` and leaves no backlog. If it loads
     /// them all but a second read is needed to finish the backlog, both count. The exception is a range that was too
-    /// wide: if the second read then finds a new message, neither counts. A read that only confirms an empty page counts
-    /// like the one that it repeats.
+    /// wide: if the second read then finds a new message, neither counts. A read that only confirms an empty page
+    /// counts like the one that it repeats.
     pub catch_up_fetches: u64,
     /// The total number of messages that the reads in `catch_up_fetches` have loaded. They are included in `loaded`.
     pub catch_up_loaded: u64,
     /// The number of queues that are now waiting for their turn at the [read limit](super::Group::set_max_reads).
     pub queued_reads: u64,
     /// The total number of messages that reads had skipped and have found later, and that may therefore be delivered
-    /// after later ones. A pull has reported each with [`Error::OutOfOrder`](crate::Error::OutOfOrder). It stays 0 with a
-    /// correct store.
+    /// after later ones. A pull has reported each with [`Error::OutOfOrder`](crate::Error::OutOfOrder). It stays 0 with
+    /// a correct store.
     pub out_of_order: u64,
 }
 

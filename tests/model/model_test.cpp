@@ -187,7 +187,8 @@ void run_faulty_stores(SkippedRows rows, const auto& all_seeds) {
             const Outcome outcome = outcome_of(totals);
             for (Tally* sum : {&tally, &all}) ++(*sum)[2 * has_gaps(seed) + removes][outcome];
             lost += totals.lost;
-            if (outcome == silent_loss && rows.is_counted) std::cerr << "seed " << seed << " loses " << totals.lost << " silently: " << name << '\n';
+            if (outcome == silent_loss && rows.is_counted)
+                std::cerr << "seed " << seed << " loses " << totals.lost << " silently: " << name << '\n';
             errors += totals.missing_errors;
             late += totals.late;
             const bool may_hide_loss = !rows.is_counted || (removes && (has_gaps(seed) || is_new_engine() == 0));
@@ -200,7 +201,7 @@ void run_faulty_stores(SkippedRows rows, const auto& all_seeds) {
     print_row("all", all);
     const auto silent = static_cast<double>(all[0][silent_loss] + all[1][silent_loss] + all[2][silent_loss] + all[3][silent_loss]);
     const double silent_percent = 100 * silent / static_cast<double>(std::size(faults) * std::ranges::size(all_seeds));
-    std::printf("%llu messages were lost and %llu were late; %.2f %% of the brokers lost some silently\n", 0ULL + lost, 0ULL + late, silent_percent);
+    std::cout << lost << " messages were lost and " << late << " were late; " << silent_percent << " % of the brokers lost some silently\n";
     if (rows.is_counted && !rows.removes_ranges && is_new_engine() != 0) CHECK(silent <= 1 || silent_percent <= 0.3);
     CHECK_EQUAL(failed_seeds, 0);
     CHECK(errors > 0);

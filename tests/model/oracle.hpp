@@ -26,7 +26,7 @@ class Oracle {
         std::uint32_t redeliveries = 0;
         bool has_lost_row = false; // and the queue has not been told, so it may deliver the message or pass it
         bool was_delivered = false;
-        std::uint64_t body = 0;    // the latest one, which may have been freed
+        std::uint64_t body = 0; // the latest one, which may have been freed
     };
     using Messages = std::map<Sequence, Message>;
 

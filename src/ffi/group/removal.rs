@@ -7,9 +7,9 @@ use crate::group::Group;
 
 /// Removes a message from the queue after you have deleted it from the store, for example because it has expired.
 ///
-/// The row of a committed message must be deleted first. The queue may forget such a removal, so a later read
-/// could deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue
-/// drops it from that page.
+/// The row of a committed message must be deleted first. The queue may forget such a removal, so a later read could
+/// deliver the message, even if it is cached now. If a read in progress has already loaded the row, the queue drops it
+/// from that page.
 ///
 /// The message may be cached, in the backlog or in flight, and an unknown sequence number is not an error. A cached
 /// body goes to qc_store.discard, even if its write is uncommitted. That write still requires qc_group_committed() or
@@ -39,8 +39,8 @@ pub unsafe extern "C" fn qc_group_remove_message(
     unsafe { change(group, queue, remove) }
 }
 
-/// Removes all messages up to and including `sequence`, to expire them by age, to drop the oldest ones or to drop a
-/// log segment.
+/// Removes all messages up to and including `sequence`, to expire them by age, to drop the oldest ones or to drop a log
+/// segment.
 ///
 /// Call it before you delete their rows. No later read asks for those, so the queue neither waits for the delete nor
 /// scans what it leaves behind. The call discards the cached bodies, but takes the same time however many messages are
@@ -87,8 +87,8 @@ pub unsafe extern "C" fn qc_group_clear(group: *mut qc_group, queue: qc_queue_id
 
 /// Gives up the messages at which a queue has stopped, so that it delivers the later ones.
 ///
-/// A queue stops at messages that its store has provably left out of a page. It reads the gap again, and then
-/// fails a pull with QC_ERR_STORE about once per 100 ticks, until the rows reappear or you report them with
+/// A queue stops at messages that its store has provably left out of a page. It reads the gap again, and then fails a
+/// pull with QC_ERR_STORE about once per 100 ticks, until the rows reappear or you report them with
 /// qc_group_remove_message(). Call this instead once you know that the rows are permanently lost, typically on an
 /// operator's command. A store that expires rows by itself needs the option qc_queue_options.store_expires_rows.
 ///

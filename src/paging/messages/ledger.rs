@@ -37,6 +37,12 @@ pub struct Lack {
     pub messages: u64,
 }
 
+impl Lack {
+    pub fn overlaps(&self, other: &Lack) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+}
+
 #[derive(Clone, Copy, PartialEq)]
 pub enum Stage {
     Retrying,
@@ -57,7 +63,7 @@ pub struct Wait {
 
 impl Wait {
     pub(super) fn gives_up(&self, lack: &Lack) -> bool {
-        self.stage == Stage::GivenUp && lack.first <= self.lack.last && lack.messages <= self.lack.messages
+        self.stage == Stage::GivenUp && lack.overlaps(&self.lack) && lack.messages <= self.lack.messages
     }
 }
 

@@ -81,6 +81,30 @@ fn queues_that_remember_many_removals_leave_some_room_for_the_others() {
 }
 
 #[test]
+fn a_queue_with_very_many_gaps_leaves_room_for_the_gaps_of_others() {
+    let mut broker = expiring(1..=1000, &Vec::from_iter((2..1000).step_by(2)));
+    let rows = Rows { sequences: (1..100_000).step_by(2).collect(), busy_reads: 0 };
+    let damaged = broker.group.add_queue(rows, QueueOptions::default()).unwrap();
+    broker.group.open_counted(damaged, 1, 100_000, 100_000).unwrap();
+    broker.group.remove_message(damaged, 2).unwrap();
+    let mut delivered = Vec::new();
+    while broker.group.pull(damaged, 200, |message| delivered.push(message.sequence)) != Ok(0) {
+        delivered.drain(..).for_each(|sequence| _ = broker.group.ack(damaged, sequence).unwrap());
+    }
+    assert_eq!(broker.consume(), None);
+    assert_eq!(broker.acknowledged.last(), Some(&1000));
+}
+
+#[test]
+fn skip_missing_does_not_give_up_a_passed_message_that_no_error_has_named() {
+    let mut broker = expiring(1..=20, &[5, 20]);
+    assert_eq!(broker.drain(), missing(20, 20, 1));
+    (0..200).for_each(|_| broker.group.tick());
+    broker.skip();
+    assert_eq!(broker.drain(), missing(5, 5, 1));
+}
+
+#[test]
 fn reports_in_any_order_explain_a_passed_gap() {
     for step in [1, 7] {
         let numbers = |numbers: &[u64]| Vec::from_iter(numbers.iter().map(|number| number * step));
@@ -172,6 +196,11 @@ fn a_queue_without_recent_removals_keeps_its_order() {
 #[test]
 fn a_busy_store_changes_no_order_even_with_removals() {
     let mut broker = expiring(1..=30, &[]);
+    broker.store().busy_reads = 4;
+    assert_eq!(broker.pull(), Ok(None));
+    (0..20).for_each(|_| broker.group.tick());
+    broker.store().busy_reads = 0;
+    broker.reject(true);
     broker.store().busy_reads = 4;
     assert_eq!(broker.drain(), None);
     broker.assert_has_delivered(2..=30);
