@@ -202,7 +202,9 @@ void run_faulty_stores(SkippedRows rows, const auto& all_seeds) {
     const auto silent = static_cast<double>(all[0][silent_loss] + all[1][silent_loss] + all[2][silent_loss] + all[3][silent_loss]);
     const double silent_percent = 100 * silent / static_cast<double>(std::size(faults) * std::ranges::size(all_seeds));
     std::cout << lost << " messages were lost and " << late << " were late; " << silent_percent << " % of the brokers lost some silently\n";
-    if (rows.is_counted && !rows.removes_ranges && is_new_engine() != 0) CHECK(silent <= 1 || silent_percent <= 0.3);
+    // One seed can hide a loss with several of the faults, so a small sample needs a wider bound.
+    const double most_percent = std::ranges::size(all_seeds) >= 500 ? 0.3 : 1.0;
+    if (rows.is_counted && !rows.removes_ranges && is_new_engine() != 0) CHECK(silent_percent <= most_percent);
     CHECK_EQUAL(failed_seeds, 0);
     CHECK(errors > 0);
 }
