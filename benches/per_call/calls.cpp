@@ -121,7 +121,7 @@ class Workload {
         for (std::uint64_t first = 0; first < ids_ / 10; first += batch_) retry_and_abandon_batch(first);
         restart();
         expire();
-        resume_stopped_queues();
+        skip_and_remove();
         timings_.print();
     }
 
@@ -198,7 +198,7 @@ class Workload {
         });
     }
 
-    void resume_stopped_queues() {
+    void skip_and_remove() {
         struct EmptyStore : queuecore::Store {
             std::size_t fetch(std::uint64_t, std::uint64_t, std::size_t, std::uint64_t, qc_message*) override { return 0; }
         } store;

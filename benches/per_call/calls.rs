@@ -161,7 +161,7 @@ impl Store for EmptyStore {
     }
 }
 
-fn resume_stopped_queues(count: usize, timings: &mut Timings) -> Result<()> {
+fn skip_and_remove(count: usize, timings: &mut Timings) -> Result<()> {
     let heap = Heap::default();
     let memory = Usage::new(usage::Options { limit: 1 << 30, ..usage::Options::default() }, &heap)?;
     let mut group = Group::new(memory, &heap)?;
@@ -197,7 +197,7 @@ fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
         .try_for_each(|first| workload.retry_and_abandon_batch(first))?;
     workload.restart()?;
     workload.expire()?;
-    resume_stopped_queues(1000 * scale, &mut workload.timings)?;
+    skip_and_remove(1000 * scale, &mut workload.timings)?;
     for (row, (elapsed, count)) in workload.timings.0 {
         println!("{row}\t{}", elapsed.as_nanos() as f64 / count as f64);
     }

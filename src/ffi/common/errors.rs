@@ -28,8 +28,8 @@ pub enum qc_status {
     /// The tracker or a parent is stopped, the tracker was destroyed, or its queue was removed. In C++, it can also
     /// mean that a read pool has stopped or has discarded the read.
     QC_ERR_STOPPED = 7,
-    /// The store failed, left out messages or returned an invalid page, or the broker keeps reporting
-    /// removals late.
+    /// The store failed, left out messages or returned an invalid page, messages that it had skipped are about to arrive
+    /// out of order, or the broker keeps reporting removals late.
     QC_ERR_STORE = 8,
     /// A bug in queuecore. Destroy the object; "Panics" at the top of this file says what still works.
     QC_ERR_INTERNAL = 9,

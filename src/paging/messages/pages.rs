@@ -21,8 +21,9 @@ pub struct Page<'a> {
     pub is_empty: bool,
     /// Whether the broker may be about to report the removal of messages that the page leaves out.
     pub may_pass: bool,
-    /// How many entries the queue may add for such gaps, and how many ranges it may use to remember rows.
+    /// How many entries the queue may add for such gaps.
     pub most_gaps: usize,
+    /// How many ranges the ledger may use to remember the rows that it has found.
     pub most_ranges: usize,
 }
 

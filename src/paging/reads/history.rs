@@ -17,7 +17,7 @@ use crate::cursor::{Message, ReadCause, Store};
 /// it.
 const FAILURE_DIVISOR: usize = 4;
 
-/// Failures do not shorten the range of a read below 2 to this power, which no store takes long to scan.
+/// Failures leave a read at least 4,095 sequence numbers, which no store takes long to scan.
 const MIN_SPAN_BITS: u32 = 12;
 
 /// Why a store has returned a page that seemed to have room for more.
